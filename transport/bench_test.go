@@ -38,11 +38,13 @@ type rig struct {
 	block  wire.Packet
 }
 
-func newRig(t testing.TB, size int, alg string) *rig {
+func newRig(t testing.TB, size int, alg string) *rig { return newRigOn(t, size, alg, tcpStreams) }
+
+func newRigOn(t testing.TB, size int, alg string, streams connect) *rig {
 	g := &rig{ring: newRing(t), mem: newMem(t, 1<<20).Bytes()[:size]}
 	g.a.pool, g.b.pool, g.b.ack = newPool(t, 1), newPool(t, 1), true
-	fa, fb := tcpStreams(t)
-	g.la, g.lb = New(g.ring, &g.a, &g.a, Options{}), New(g.ring, &g.b, &g.b, Options{})
+	fa, fb := streams(t)
+	g.la, g.lb = New(g.ring, &g.a, &g.a, withCiphers(Options{}, fa)), New(g.ring, &g.b, &g.b, withCiphers(Options{}, fb))
 	for l, fds := range map[*Link][2]int{g.la: fa, g.lb: fb} {
 		if err := l.Start(fds[0], fds[1], level101); err != nil {
 			t.Fatal(err)
@@ -94,11 +96,22 @@ func TestNoAllocation(t *testing.T) {
 
 // BenchmarkWrite is a write and its acknowledgement, with both nodes on one
 // thread: the packets of depth writes under way at a time.
-func BenchmarkWrite(b *testing.B) {
+func BenchmarkWrite(b *testing.B) { benchmarkWrite(b, tcpStreams) }
+
+// BenchmarkSealedWrite is the same where the Links encrypt.
+func BenchmarkSealedWrite(b *testing.B) {
+	benchmarkWrite(b, func(t testing.TB) (x, y [2]int) {
+		x, y = tcpStreams(t)
+		giveCiphers(t, x, y)
+		return x, y
+	})
+}
+
+func benchmarkWrite(b *testing.B, streams connect) {
 	for _, size := range []int{4 << 10, 128 << 10, 1 << 20} {
 		for _, depth := range []int{1, 32} {
 			b.Run(fmt.Sprintf("%dKiB/depth%d", size>>10, depth), func(b *testing.B) {
-				g := newRig(b, size, "")
+				g := newRigOn(b, size, "", streams)
 				g.write(depth)
 				before := g.ring.Stats()
 				b.SetBytes(int64(size * depth))

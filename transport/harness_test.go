@@ -3,7 +3,6 @@ package transport
 import (
 	"bytes"
 	"fmt"
-	"math"
 	"runtime"
 	"testing"
 	"time"
@@ -145,10 +144,7 @@ func streams(t testing.TB) (a, b [2]int) {
 func start(t testing.TB, r *uring.Ring, fds [2]int, bufs int, o Options) *end {
 	t.Helper()
 	e := &end{t: t, pool: newPool(t, bufs)}
-	if o.Lanes == nil && o.Renewal == nil && cipherOf[fds[0]] != nil {
-		o.Renewal = NewRenewal(fds[0], fds[1], ciphersOf(fds), math.MaxUint64)
-	}
-	e.link = New(r, e.pool, e, o)
+	e.link = New(r, e.pool, e, withCiphers(o, fds))
 	if err := e.link.Start(fds[0], fds[1], level101); err != nil {
 		t.Fatal(err)
 	}

@@ -2,6 +2,7 @@ package transport
 
 import (
 	"errors"
+	"math"
 	"net"
 	"testing"
 
@@ -22,6 +23,24 @@ func ciphersOf(fds [2]int) sealed.Pair { return sealed.Pair{cipherOf[fds[0]], ci
 // sealedStreams is streams for Links that encrypt them. The sockets take little, so that sends are often cut short.
 func sealedStreams(t testing.TB) (a, b [2]int) {
 	a, b = streams(t)
+	for _, fd := range a {
+		if err := unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_SNDBUF, 10_000); err != nil {
+			t.Fatal(err)
+		}
+	}
+	giveCiphers(t, a, b)
+	return a, b
+}
+
+// withCiphers has the options bring the ciphers of the sockets, if they have any.
+func withCiphers(o Options, fds [2]int) Options {
+	if o.Lanes == nil && o.Renewal == nil && cipherOf[fds[0]] != nil {
+		o.Renewal = NewRenewal(fds[0], fds[1], ciphersOf(fds), math.MaxUint64)
+	}
+	return o
+}
+
+func giveCiphers(t testing.TB, a, b [2]int) {
 	for i := range a {
 		here, there := net.Pipe()
 		var client *ktls.Derived
@@ -32,13 +51,12 @@ func sealedStreams(t testing.TB) (a, b [2]int) {
 			failed <- err
 		}()
 		server, err := ktls.Derive(here, nil, "test", true)
-		if err := errors.Join(err, <-failed, unix.SetsockoptInt(a[i], unix.SOL_SOCKET, unix.SO_SNDBUF, 10_000)); err != nil {
+		if err := errors.Join(err, <-failed); err != nil {
 			t.Fatal(err)
 		}
 		cipherOf[a[i]], cipherOf[b[i]] = server.Sealed(), client.Sealed()
 	}
 	t.Cleanup(func() { clear(cipherOf) })
-	return a, b
 }
 
 func inClearAndSealed(t *testing.T, test func(*testing.T, connect)) {
