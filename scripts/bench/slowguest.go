@@ -155,6 +155,7 @@ func (s *guestStand) add(name string, disks int, start func(disks []string) (sub
 		x.Sent = func() (int64, error) { return sentBy("lo") }
 	}
 	s.subjects = append(s.subjects, x)
+	say("%s is set up", name)
 	return nil
 }
 

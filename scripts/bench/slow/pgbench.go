@@ -7,9 +7,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
-	"strconv"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -53,9 +52,9 @@ func MakeDatabase(ctx context.Context, image string) error {
 	_, err = runScript(ctx, dir, `
 		%[1]s sh -ec '
 			mkdir root
-			initdb --no-sync --wal-segsize=4 -D root/db
+			initdb --no-sync --wal-segsize=1 -D root/db
 			printf "%%s\n" "listen_addresses = '\'\''" "autovacuum = off" "jit = off" "dynamic_shared_memory_type = sysv" \
-				"shared_buffers = 32MB" "full_page_writes = off" "min_wal_size = 8MB" >>root/db/postgresql.conf
+				"shared_buffers = 32MB" "full_page_writes = off" "min_wal_size = 3MB" >>root/db/postgresql.conf
 			pg_ctl -w -D root/db -l log -o "-F -k $PWD" start
 			trap "pg_ctl -w -D root/db stop" EXIT
 			pgbench -i -I dt postgres
@@ -65,7 +64,8 @@ func MakeDatabase(ctx context.Context, image string) error {
 			pgbench -i -I vp postgres
 			psql -c checkpoint
 			pgbench --show-script tpcb-like 2>&1 | sed -e 1d -e "s/100000 \* :scale/%[4]d/" >root/script'
-		rm -r root/db/base/[14] # Nobody needs the templates.
+		rm -r root/db/base/[14] # Nobody needs the templates, or more than three segments of the log.
+		ls -d root/db/pg_wal/0* | tail -n +4 | xargs rm -f
 		mkfs.ext4 -q -b 4096 -E lazy_itable_init=0,lazy_journal_init=0 -d root %[2]q 256M`, asPostgres, image, branches, accounts)
 	return err
 }
@@ -76,9 +76,13 @@ const (
 	accounts = 10_000
 )
 
-var transactionsPerSecond = regexp.MustCompile(`(?m)^tps = ([0-9.]+)`)
+// clients is how many connections pgbench has. The first transactions of each fill its caches, and do not count for the rate.
+const (
+	clients           = 4
+	firstTransactions = 3
+)
 
-// pgbench runs pgbench's usual transaction. The first ones are not measured, because they read the tables.
+// pgbench runs pgbench's usual transaction.
 func (p *player) pgbench(measured func(func() (float64, error)) error) error {
 	dir, err := workFolder()
 	if err != nil {
@@ -97,29 +101,44 @@ func (p *player) pgbench(measured func(func() (float64, error)) error) error {
 			_, failed := runScript(context.WithoutCancel(p.run.ctx), dir, "%s pg_ctl -w -m immediate -D mnt/db stop || true; umount mnt", asPostgres)
 			err = errors.Join(err, failed)
 		}()
-		const pgbench = "pgbench -n -M prepared -c 4 -f mnt/script -D scale=%d %s postgres"
-		if _, err := sh(`cat mnt/db/base/5/* >/dev/null; %s pg_ctl -w -t 600 -D mnt/db -l log -o "-k $PWD" start >/dev/null; `+pgbench+"; sync -f mnt", asPostgres, branches, "-t 5"); err != nil {
+		pgbench := fmt.Sprint("pgbench -n -M prepared -f mnt/script -D scale=", branches)
+		if _, err := sh(`%s pg_ctl -w -t 600 -D mnt/db -l log -o "-k $PWD" start
+			cat mnt/db/base/5/1???? >/dev/null; %s -t 1 postgres # They read the tables and the catalog.
+			sync -f mnt`, asPostgres, pgbench); err != nil {
 			return err
 		}
+		length := fmt.Sprintf("-T %.0f", max(1, 2*p.run.Time.Seconds()))
+		if p.run.MostOps > 0 {
+			length = fmt.Sprint("-t ", firstTransactions+p.run.MostOps)
+		}
 		return measured(func() (float64, error) {
-			out, err := sh(pgbench, branches, fmt.Sprintf("-T %.0f", max(1, 2*p.run.Time.Seconds())))
+			log, err := sh("%s -l -c %d %s postgres >/dev/null; cat pgbench_log.*", pgbench, clients, length)
 			if err != nil {
 				return 0, err
 			}
-			return p.readPgbench(out)
+			return p.readPgbench(log)
 		})
 	})
 }
 
-// readPgbench returns the number of transactions, and notes their rate, which leaves out the time to connect.
-func (p *player) readPgbench(out string) (ops float64, err error) {
-	_, count, _ := strings.Cut(out, "actually processed: ")
-	rate := transactionsPerSecond.FindStringSubmatch(out)
-	if _, err := fmt.Sscan(count, &ops); err != nil || rate == nil {
-		return 0, fmt.Errorf("pgbench has printed no rate:\n%s", out)
+// readPgbench returns the number of transactions in pgbench's log, and notes their rate.
+func (p *player) readPgbench(log string) (ops float64, err error) {
+	var counted float64
+	var sum time.Duration
+	for line := range strings.Lines(log) {
+		var client, number, microseconds int64
+		if _, err := fmt.Sscan(line, &client, &number, &microseconds); err != nil {
+			return 0, fmt.Errorf("pgbench has logged %q: %w", line, err)
+		}
+		if ops++; number > firstTransactions {
+			counted, sum = counted+1, sum+time.Duration(microseconds)*time.Microsecond
+		}
 	}
-	p.ownRate, err = strconv.ParseFloat(rate[1], 64)
-	return ops, err
+	if counted == 0 {
+		return 0, errors.New("pgbench has done too few transactions; give it a longer -slow-time")
+	}
+	p.ownRate = clients * counted / sum.Seconds()
+	return ops, nil
 }
 
 // copyImage writes an image to the start of the volume, without its holes.
@@ -135,12 +154,12 @@ func (p *player) copyImage(path string) error {
 	}
 	defer unix.Munmap(b)
 	for at := int64(0); ; at += streamBytes {
-		if at >= hotExtents*extentBytes { // The other rows have written to what comes before.
-			if at, err = image.Seek(at, unix.SEEK_DATA); errors.Is(err, unix.ENXIO) {
-				return p.Volume.Flush()
-			}
-			at -= at % streamBytes
+		if at, err = image.Seek(at, unix.SEEK_DATA); errors.Is(err, unix.ENXIO) {
+			return p.Volume.Flush()
+		} else if err != nil {
+			return err
 		}
+		at -= at % streamBytes
 		if _, err := image.ReadAt(b, at); err != nil {
 			return err
 		}

@@ -49,7 +49,8 @@ const (
 	blockBytes  = 4 << 10
 	streamBytes = 1 << 20
 
-	hotExtents   = 4 // The first ones. They are in the log.
+	firstHot     = 128 // What comes before is pgbench's.
+	hotExtents   = 4   // They are in the log.
 	firstCold    = 256
 	coldExtents  = 8191 // A prime, so that any stride visits all of them.
 	coldStride   = 1999
@@ -73,7 +74,7 @@ type player struct {
 // hotBlock returns another block each time, so that no two writes overlap.
 func (p *player) hotBlock() int64 {
 	const oddStride = 1237
-	return p.blocks.Add(oddStride) * blockBytes % (hotExtents * extentBytes)
+	return firstHot*extentBytes + p.blocks.Add(oddStride)*blockBytes%(hotExtents*extentBytes)
 }
 
 func (p *player) read() error { return p.Volume.Read(p.hotBlock(), p.room) }

@@ -192,7 +192,7 @@ func (p *player) prepare(r row) error {
 		}
 	}
 	for extent := range int64(hotExtents) {
-		if err := p.Volume.Write(extent*extentBytes, p.data[:blockBytes], false); err != nil {
+		if err := p.Volume.Write((firstHot+extent)*extentBytes, p.data[:blockBytes], false); err != nil {
 			return err
 		}
 	}
