@@ -126,7 +126,7 @@ func (all Cells) rateText(r row, c column) string {
 	var shares []string
 	for _, subject := range []string{Alone, DRBD} {
 		if other := all.find(r, c, subject); other != nil {
-			shares = append(shares, figure(ours.Rate/other.Rate))
+			shares = append(shares, share(ours.Rate/other.Rate))
 		}
 	}
 	rate := figure(ours.Rate) + "/s"
@@ -137,6 +137,13 @@ func (all Cells) rateText(r row, c column) string {
 		rate = figure(ours.Rate*float64(r.bytes)/1e6) + " MB/s"
 	}
 	return fmt.Sprintf("%s (%s)", rate, strings.Join(shares, ", "))
+}
+
+func share(v float64) string {
+	if v >= 0.1 && v < 10 {
+		return fmt.Sprintf("%.2f", v)
+	}
+	return figure(v)
 }
 
 func duration(seconds float64) string {
