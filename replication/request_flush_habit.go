@@ -12,6 +12,8 @@ type flushHabit struct {
 	writes uint8 // Writes without FUA since the last flush, counted up to 2.
 	streak uint8 // Consecutive flushes before which FUA would have paid, counted up to habitAfter.
 
+	flushes uint32 // How many flushes have followed a write.
+
 	// rounds counts the writes since the last flush that were made one after the other. Writes that are in flight
 	// together also wait for their FUA together, and are one round.
 	rounds     int64
@@ -25,9 +27,10 @@ const (
 	habitAfter = 4  // So many flushes in a row establish the habit.
 	mostRounds = 32 // An application that has stopped flushing gets FUA for no more rounds than these.
 
-	// Each flush lowers the averages by one part in habitForgets. The way that is not in use thus looks better and
-	// better, until it is tried and measured again.
-	habitForgets = 1024
+	// The way that is not in use is measured anew after so many flushes, because disks and links change. It costs one write
+	// to try FUA, and habitAfter round trips to try the other way.
+	triesFUAEvery   = 32
+	triesPlainEvery = 256
 )
 
 // predictsFlush records a new request, and reports whether it is a write that should get FUA for the next flush.
@@ -38,7 +41,7 @@ func (h *flushHabit) predictsFlush(r *Request) bool {
 	case r.op == OpRead || r.fua:
 	case r.op == OpWrite:
 		h.writes = min(h.writes+1, 2)
-		return h.streak == habitAfter && h.pays(h.rounds+1)
+		return h.streak == habitAfter && (h.writes == 1 || h.withFUA != 0 && h.pays(h.rounds+1))
 	default: // No ack says that a discard is stable, so the next flush has work in any case.
 		h.writes, h.rounds = 2, mostRounds+1
 	}
@@ -46,20 +49,25 @@ func (h *flushHabit) predictsFlush(r *Request) bool {
 }
 
 func (h *flushHabit) noteFlush() {
-	switch {
-	case h.writes == 0:
-	case h.pays(max(h.rounds, 1)):
+	if h.writes == 0 {
+		return
+	}
+	if h.pays(max(h.rounds, 1)) {
 		h.streak = min(h.streak+1, habitAfter)
-	default:
+	} else {
 		h.streak = 0
 	}
 	h.writes = 0
-	h.plain -= h.plain / habitForgets
-	h.withFUA -= h.withFUA / habitForgets
-	h.flush -= h.flush / habitForgets
+	h.flushes++
+	if h.streak == 0 && h.flushes%triesFUAEvery == 0 {
+		h.withFUA = 0
+	} else if h.streak == habitAfter && h.flushes%triesPlainEvery == 0 {
+		h.plain, h.flush = 0, 0
+	}
 }
 
-// pays reports whether FUA for so many rounds costs clearly less than the flush that it spares.
+// pays reports whether FUA for so many rounds costs clearly less than the flush that it spares. While FUA has not been
+// measured it seems to, so that it is tried.
 func (h *flushHabit) pays(rounds int64) bool {
 	return h.writes == 1 || rounds <= mostRounds && rounds*(h.withFUA-h.plain) <= h.flush*3/4
 }

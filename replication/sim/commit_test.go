@@ -105,7 +105,8 @@ func TestWaitsOfCommits(t *testing.T) {
 						s.Run(c.trip / 13)
 						all = append(all, s.runs(nB, 1+i, steps))
 					}
-					took, most := s.commitTakes(all[0]), c.trips*c.trip+c.writes*c.write+c.flushes*c.flush+millisecond/2
+					slack := c.flush / 4 // Now and then a write tries FUA.
+					took, most := s.commitTakes(all[0]), c.trips*c.trip+c.writes*c.write+c.flushes*c.flush+slack
 					s.expect(took <= most, "a commit takes %d ns, and not at most %d", took, most)
 					for _, a := range all {
 						a.stops = true
@@ -125,7 +126,7 @@ func TestCommitsFollowTheHardware(t *testing.T) {
 		a := s.runs(nA, 0, "wwwf")
 		s.commitTakes(a)
 		near.use(s)
-		s.Run(30 * Second)
+		s.Run(6 * Second)
 		s.expect(s.commitTakes(a) < 12*millisecond, "writes get FUA although the peer is near")
 		far.use(s)
 		s.commitTakes(a)

@@ -10,6 +10,7 @@ import (
 
 // plantWithSameCRC changes a block behind the back of the core, and leaves its CRC as it is.
 func (v *Volume) plantWithSameCRC(block unit.Sector) {
+	v.n.w.order.writes = nil // The disk is about to lose what was written there.
 	v.plant(block * unit.SectorsPerBit)
 	v.plant(block*unit.SectorsPerBit + 1)
 }
