@@ -82,3 +82,19 @@ func TestDoubtDuringTheFirstPass(t *testing.T) {
 	}
 	expectState(t, p, "", stored)
 }
+
+// The other disk has rotted where this one and the folder have a hole.
+func TestDoubtedHoleIsNoDifference(t *testing.T) {
+	n, p := newNode(mib), Place{Path: t.TempDir()}
+	n.write(0, 200, 9)
+	n.backUp(t, p)
+	n.crash()
+	n.backUp(t, p, func(o *Options) {
+		o.OpenView = func(options view.Options) (view.Source, error) {
+			v, err := n.open(options)
+			v.(*fakeView).info.Doubted = map[int][]view.Range{0: {{Offset: 50 * block.Size, Length: block.Size}}}
+			return v, err
+		}
+	})
+	expectState(t, p, "", n.snapshot())
+}

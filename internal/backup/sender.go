@@ -72,7 +72,7 @@ func (s *sender) sendVolume(ctx context.Context, v view.Volume) (err error) {
 		}
 		return err
 	}
-	for wanted, err := range batches(v, changes) {
+	for wanted, err := range batches(v, changes, s.from.Info().Doubted[v.Number()]) {
 		if err == nil {
 			err = putUntil(window - 1)
 		}
@@ -121,7 +121,7 @@ func (s *sender) checkUndoubted(v view.Volume, changed []block.Run) error {
 }
 
 // batches cuts the changes of a volume into lists of at most block.PerBatch blocks. A hole counts as one block.
-func batches(v view.Volume, changes iter.Seq[view.Range]) iter.Seq2[[]block.Run, error] {
+func batches(v view.Volume, changes iter.Seq[view.Range], doubted []view.Range) iter.Seq2[[]block.Run, error] {
 	return func(yield func([]block.Run, error) bool) {
 		var runs []block.Run
 		room := int64(block.PerBatch)
@@ -132,7 +132,7 @@ func batches(v view.Volume, changes iter.Seq[view.Range]) iter.Seq2[[]block.Run,
 					yield(nil, fmt.Errorf("look for holes in volume %d: %w", v.Number(), err))
 					return
 				}
-				for next < extent.End() {
+				for extent = outsideOfDoubt(extent, doubted); next < extent.End(); {
 					part, cost := block.Run{First: next, Count: extent.End() - next, IsZero: extent.IsZero}, int64(1)
 					if !part.IsZero {
 						part.Count = min(part.Count, room)
@@ -169,6 +169,21 @@ func extentAt(v view.Volume, first, end int64) (block.Run, error) {
 		return block.Run{First: first, Count: length / block.Size, IsZero: true}, err
 	}
 	return block.Run{First: first, Count: max(block.Count(length), 1)}, err
+}
+
+// outsideOfDoubt ends a hole before a doubted block, and has such a block read. A hole is not compared with the folder, so
+// it would count as a difference.
+func outsideOfDoubt(extent block.Run, doubted []view.Range) block.Run {
+	for _, d := range doubted {
+		switch first, end := d.Offset/block.Size, block.Count(d.End()); {
+		case !extent.IsZero || end <= extent.First || first >= extent.End():
+		case first > extent.First:
+			extent.Count = first - extent.First
+		default:
+			return block.Run{First: extent.First, Count: min(end, extent.End()) - extent.First}
+		}
+	}
+	return extent
 }
 
 // prepare reads the wanted blocks, and makes a batch of those that differ. The folder has only zeroes from the block stored on.

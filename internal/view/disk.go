@@ -112,7 +112,7 @@ func (v *volume) haveMended(at protocol.Place) error {
 func (v *volume) seek(offset int64, whence int) (int64, error) {
 	found := make(chan int64, 1)
 	err := v.ask(protocol.Place{Volume: v.number, Offset: offset, Length: alignment}, func(fd int) error {
-		at, err := disk.Seek(fd, offset, whence)
+		at, err := disk.SeekData(fd, offset, whence)
 		found <- at
 		return err
 	})

@@ -116,6 +116,15 @@ func (l *loopFile) open() (fd int, ok bool) {
 	return fd, true
 }
 
+// openBelow is open for a look at the holes of the loop device fd. It first writes out what another program has left in
+// the page cache of that device, because a direct read would see it.
+func (l *loopFile) openBelow(fd int) (file int, ok bool) {
+	if unix.SyncFileRange(fd, 0, 0, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT) != nil {
+		return -1, false
+	}
+	return l.open()
+}
+
 // thinProvisioning examines a device of the device mapper. Only a thin volume whose pool zeroes new
 // chunks is known to keep zeroes. The formats are those of the kernel's thin-provisioning.rst.
 func thinProvisioning(dev uint64, ask func(dev uint64, table bool) (mapperTarget, error)) provisioning {
@@ -150,12 +159,8 @@ func (p *provisioning) findHoles(fd int, ranges []span) []bool {
 		return holes
 	}
 	if p.loop.path != "" {
-		// A direct read would see what another program has left in the page cache of the loop device.
-		if unix.SyncFileRange(fd, 0, 0, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT) != nil {
-			return holes
-		}
 		var ok bool
-		if fd, ok = p.loop.open(); !ok {
+		if fd, ok = p.loop.openBelow(fd); !ok {
 			return holes
 		}
 		defer unix.Close(fd)

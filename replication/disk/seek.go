@@ -25,6 +25,27 @@ func Seek(fd int, offset int64, whence int) (int64, error) {
 	return at, err
 }
 
+// SeekData is Seek for SEEK_DATA and SEEK_HOLE, which also asks the file behind a loop device.
+func SeekData(fd int, offset int64, whence int) (int64, error) {
+	const loopMajor = 7
+	var st unix.Stat_t
+	if unix.Fstat(fd, &st) != nil || st.Mode&unix.S_IFMT != unix.S_IFBLK || unix.Major(st.Rdev) != loopMajor {
+		return Seek(fd, offset, whence)
+	}
+	dir, err := sysfsDir(st.Rdev)
+	if err != nil {
+		return 0, err
+	}
+	loop := loopProvisioning(fd, dir).loop
+	file, ok := loop.openBelow(fd)
+	if !ok {
+		return 0, errors.ErrUnsupported
+	}
+	defer unix.Close(file)
+	at, err := Seek(file, offset+int64(loop.offset), whence)
+	return at - int64(loop.offset), err
+}
+
 // hasHoleMap reports whether we rely on what SEEK_DATA says about an open file.
 func hasHoleMap(fd int) bool {
 	var fs unix.Statfs_t

@@ -17,7 +17,7 @@ func TestBackup_StoresOnlyChanges(t *testing.T) {
 	alpha, beta, folder := c.Nodes[0], c.Nodes[1], t.TempDir()+"/r0"
 	alpha.Run("urbdadm", "primary", r0)
 	write(t, c, 0, 0, noise(0, 8*mib))
-	adm(t, beta, "", "backup r0 "+folder, 0, "Read everything", "stored 8")
+	adm(t, beta, "", "backup r0 "+folder, 0, "Read everything (8", "stored 8") // The rest is a hole below the loop device.
 	for i, round := range []struct {
 		before func()
 		sender *native.Node
