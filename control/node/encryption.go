@@ -57,5 +57,5 @@ func addSecretFacts(r *control.Resource) {
 
 // hasUncheckedSecret reports whether a peer can connect without the secret that the options have, by not encrypting.
 func hasUncheckedSecret(o *control.NetConf) bool {
-	return o.SharedSecret != "" && o.CRAMHMACAlg == "" && !(o.TLSIsUnset() && o.RequireEncryption)
+	return o.SharedSecret != "" && o.Witness == "" && o.CRAMHMACAlg == "" && !(o.TLSIsUnset() && o.RequireEncryption)
 }

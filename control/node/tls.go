@@ -87,7 +87,7 @@ func (r *resource) encryptedConnections() (all []encryptedConnection) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, c := range r.conns {
-		if c.net.TLS {
+		if c.net.TLS && c.net.Witness == "" { // A link to a witness uses no certificate.
 			all = append(all, encryptedConnection{c.peer, c.net, r.tls[c.peer%maxNodes].handshake})
 		}
 	}

@@ -89,7 +89,7 @@ func (p *pair) command(args ...string) string {
 func (p *pair) withWitness(address string, volumes int) func(*native.Options) {
 	return func(o *native.Options) {
 		o.Nodes, o.Volumes = o.Nodes[:2], volumes
-		o.More = "options { quorum majority; on-no-quorum suspend-io; }\non witness { node-id 2; address 0.0.0.0:7789;\n"
+		o.More = "options { quorum majority; on-no-quorum suspend-io; }\non witness { node-id 31; address 0.0.0.0:7789;\n"
 		for v := range volumes {
 			o.More += fmt.Sprintf("volume %d { device minor %d; disk none; }\n", v, native.Minor(2, v))
 		}
@@ -114,7 +114,7 @@ func (p *pair) awaitPromise(volumes int) {
 		})
 	}
 	lab.Eventually(p.t, time.Minute, "the witness's votes", func() error {
-		if found, _ := filepath.Glob(p.folder + "/site-*/votes/*/2.?"); len(found) != volumes {
+		if found, _ := filepath.Glob(p.folder + "/site-*/votes/*/31.?"); len(found) != volumes {
 			return fmt.Errorf("it has %v", found)
 		}
 		return nil

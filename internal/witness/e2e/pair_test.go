@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/urbd/urbd/internal/witness/link"
 	"github.com/urbd/urbd/scripts/test/native"
@@ -14,11 +15,21 @@ import (
 
 // A witness follows a resource that changes, keeps its vote through a crash, dials the servers if it must, and ends with its token.
 func TestLifeOfAPair(t *testing.T) {
-	p := newPair(t, native.Options{Spare: 1, Net: `verify-alg sha256; after-sb-0pri discard-zero-changes; data-integrity-alg crc32c; cram-hmac-alg sha256; shared-secret "of the pair";`})
+	p := newPair(t, native.Options{Spare: 1, Net: `verify-alg sha256; after-sb-0pri discard-zero-changes; data-integrity-alg crc32c;`})
 	p.Up()
 	p.awaitPromise(1)
 	if status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.witness.Pid())); err != nil || !bytes.Contains(status, fmt.Appendf(nil, "Uid:\t%d", nobody)) {
 		t.Errorf("the witness runs as root: %v\n%s", err, status)
+	}
+
+	if o, err := p.alpha.Exec(time.Minute, "", "urbdadm", "adjust", r0); err != nil || o.Stderr != "" {
+		t.Errorf("adjust: %v: %s", err, o.Stderr)
+	}
+	for option, want := range map[string]string{"--shared-secret=of the pair": "has to be the key", "--witness=": "disconnect first",
+		"--shared-secret=" + p.keys[1].String(): "the key of node-id 1", "--witness=far:0": "no address of a witness"} {
+		if o := p.alpha.Fails("urbdsetup", "net-options", r0, "31", option); !strings.Contains(o.Stderr, want) {
+			t.Errorf("%s: %s", option, o.Stderr)
+		}
 	}
 
 	t.Log("a second volume, over the same links")

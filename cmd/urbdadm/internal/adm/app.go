@@ -211,7 +211,8 @@ func (a *app) unusedSecrets() (all []config.Warning) {
 		for _, k := range t.links() {
 			i := slices.IndexFunc(k.Net, func(s config.Setting) bool { return s.Option == secret && s.Value != "" })
 			demand, _ := k.Net.Get(config.Find(config.SectionNet, "require-encryption"))
-			if used, _ := k.Net.Get(alg); i < 0 || used != "" || demand == "yes" || seen[k.Net[i].Pos] {
+			witness, _ := k.Net.Get(config.Find(config.SectionNet, "witness"))
+			if used, _ := k.Net.Get(alg); i < 0 || used != "" || demand == "yes" || witness != "" || seen[k.Net[i].Pos] {
 				continue
 			}
 			seen[k.Net[i].Pos] = true

@@ -83,7 +83,7 @@ func configWithWitness(b *testing.B, count int, folder witness.Folder) string {
 		if err != nil {
 			b.Fatal(err)
 		}
-		fmt.Fprintf(&text, "%son witness { node-id 2; address 0.0.0.0:%d; device minor %d; disk none; }\nconnection-mesh { hosts alpha beta; }\n",
+		fmt.Fprintf(&text, "%son witness { node-id 31; address 0.0.0.0:%d; device minor %d; disk none; }\nconnection-mesh { hosts alpha beta; }\n",
 			strings.TrimSuffix(resource, "}\n"), 7000+i, i)
 		for id, key := range token.NewKeys(0, 1) {
 			fmt.Fprintf(&text, "connection { host %s; host witness; net { witness \"%s:%s\"; shared-secret %q; } }\n",
