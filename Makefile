@@ -166,7 +166,7 @@ STEPS ?= 10,100,1000
 
 .PHONY: many
 many: ## what many resources on a node cost (STEPS=10,100,1000)
-	@URBD_MANY='$(STEPS)' go test -count=1 -v -timeout 0 -run '^TestMany$$' ./scripts/test/native/many
+	@URBD_MANY='$(STEPS)' go test -count=1 -v -timeout 0 -run '^Test(Many|Upgrade)$$' ./scripts/test/native/many
 
 # --- tools
 

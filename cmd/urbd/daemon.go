@@ -154,6 +154,7 @@ func (d *daemon) leave(n *node.Node, heir *successor, err error) (*successor, er
 	}
 	log.Msg("stopping")
 	if heir != nil {
+		n.ExpectSuccessor()
 		heir.begin()
 	}
 	begin := time.Now()

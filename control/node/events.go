@@ -31,7 +31,13 @@ type published struct {
 
 // publish tells listeners of every state that the engine has reported, in order, and of changes
 // of the configuration. The caller holds none of the mutexes of the node or of the resource.
+//
+// While the daemon starts, nobody waits for the answer to a command, and I/O does wait. So the reports stay with the engine
+// until the resource is rebuilt. Each step of each resource would otherwise queue for the publisher's mutex.
 func (r *resource) publish() {
+	if r.isUnseen.Load() {
+		return
+	}
 	p := &r.n.publisher
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"strings"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -27,6 +28,29 @@ func (n *Node) Prepare(ctx context.Context) error {
 	}
 	_, err = n.ensureDriver(ctx)
 	return err
+}
+
+// ExpectSuccessor is called before a Close after which another daemon, or else this one, attaches all disks again at once.
+// Their notes then go on saying that they are attached. That keeps the samples of each disk, and two synchronous writes of
+// its note, out of the pause. What the notes need is written now, while I/O still goes on.
+func (n *Node) ExpectSuccessor() {
+	n.hasSuccessor.Store(true)
+	if n.knownDisks == nil {
+		return
+	}
+	var noting sync.WaitGroup
+	for _, r := range n.resourceList() {
+		noting.Go(r.rememberUse)
+	}
+	noted := make(chan struct{})
+	go func() {
+		noting.Wait()
+		close(noted)
+	}()
+	select {
+	case <-noted:
+	case <-time.After(statusPatience): // The folder of the notes may hang, and an upgrade works without them.
+	}
 }
 
 // CheckHungDisks returns an error if a disk that hangs would keep the next daemon from taking over block devices.

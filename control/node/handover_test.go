@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -71,6 +72,30 @@ func TestHandOver(t *testing.T) {
 			t.Errorf("read %d, %v", back[0], err)
 		}
 		b.await("UpToDate", upToDate)
+	}
+}
+
+// While I/O waits for an upgrade, neither daemon writes the note of a disk. The note knows of the latest writes all the same.
+func TestUpgradeLeavesTheNoteOfADiskAlone(t *testing.T) {
+	n := loneNode(t)
+	must(t, "primary", n.Primary(context.Background(), "r", false))
+	noError(t, n.live(100).queue.Write(5*unit.SectorsPerBit, make([]byte, 4096), false))
+	file := filepath.Join(n.dir, "lib", "disks", fmt.Sprintf("r.%d.0", n.id))
+	n.ExpectSuccessor()
+	before, err := os.Open(file) // While it is open, no new file can get its inode.
+	noError(t, err)
+	defer before.Close()
+	n.stop()
+	n.restart()
+	ctx, cancel := context.WithTimeout(context.Background(), 2*patience)
+	defer cancel()
+	noError(t, n.Settle(ctx))
+	was, errWas := before.Stat()
+	is, errIs := os.Stat(file)
+	text, err := os.ReadFile(file)
+	noError(t, errWas, errIs, err)
+	if !os.SameFile(was, is) || !strings.Contains(string(text), fmt.Sprint(5*4096)) {
+		t.Errorf("the note was replaced (%v), or lacks the write: %s", !os.SameFile(was, is), text)
 	}
 }
 

@@ -157,7 +157,7 @@ const samplePatience = time.Second
 
 // rememberContents notes samples of a data disk. No engine uses the backing device any more.
 func (r *resource) rememberContents(v *volume, b *bind.Backing) {
-	if r.n.knownDisks == nil {
+	if r.n.knownDisks == nil || r.n.hasSuccessor.Load() {
 		return
 	}
 	// The reads may outlast b, so they have the devices open by themselves.
@@ -189,6 +189,26 @@ func (r *resource) rememberContents(v *volume, b *bind.Backing) {
 		}
 	case <-patience.C:
 		r.warnIfNotNoted(v, fmt.Errorf("%s does not answer within %v", b.Data.Path(), samplePatience))
+	}
+}
+
+// rememberUse notes what the next daemon could not know of the disks that are attached.
+func (r *resource) rememberUse() {
+	for _, d := range r.status().Devices {
+		v := r.volumeByNumber(d.Vol)
+		if v == nil {
+			continue
+		}
+		r.mu.Lock()
+		b := v.backing.Backing
+		var written []uint64
+		if b != nil {
+			written = b.Data.RecentWrites()
+		}
+		r.mu.Unlock()
+		if b != nil {
+			r.warnIfNotNoted(v, r.n.knownDisks.NoteUse(r.knownAs(v), uint64(d.Size), written))
+		}
 	}
 }
 

@@ -90,6 +90,7 @@ type Node struct {
 	folderLooks  folderLooks
 
 	watchesNamespaces atomic.Bool // The goroutine of watchNamespaces runs.
+	hasSuccessor      atomic.Bool // ExpectSuccessor was called.
 	readiness         readiness
 	linkWatcher       *linkwatch.Watcher // It is nil if links and addresses are not watched.
 }

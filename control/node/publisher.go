@@ -136,7 +136,7 @@ func (p *publisher) sample() {
 	}
 	var there []*resource
 	for _, name := range slices.Sorted(maps.Keys(names)) {
-		if r := p.n.find(name); r != nil {
+		if r := p.n.find(name); r != nil && !r.isUnseen.Load() {
 			there = append(there, r)
 		}
 		p.forget(name)

@@ -27,6 +27,7 @@ func (n *Node) Recover(ctx context.Context) error {
 		r := n.newResource(k.Name)
 		r.load(k)
 		r.noCrashSuspected = !n.cfg.Crashed
+		r.isUnseen.Store(true)
 		r.claimChanges()
 		n.mu.Lock()
 		n.resources[k.Name] = r
@@ -37,7 +38,11 @@ func (n *Node) Recover(ctx context.Context) error {
 	failed := make([]error, len(all))
 	var rebuilding sync.WaitGroup
 	for i, r := range all {
-		rebuilding.Go(func() { failed[i] = r.rebuildInTurn(ctx) })
+		rebuilding.Go(func() {
+			failed[i] = r.rebuildInTurn(ctx)
+			r.isUnseen.Store(false)
+			r.onStatesReported()
+		})
 	}
 	rebuilding.Wait()
 	n.publisher.kick()

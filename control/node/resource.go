@@ -42,6 +42,7 @@ type resource struct {
 	tasks   sync.WaitGroup // The goroutines of spawn, which end with life.
 
 	roleMu    sync.Mutex    // It is held while the role changes; see withRoleLock.
+	isUnseen  atomic.Bool   // Recover is rebuilding the resource, and nothing of it is published meanwhile.
 	reading   atomic.Bool   // The core has been told that applications read.
 	openCount atomic.Uint64 // How many attempts to open have been seen.
 

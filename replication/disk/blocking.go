@@ -4,9 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/ublk/uring"
-	"golang.org/x/sys/unix"
 )
 
 // What is here blocks: it is for attach and detach, from ordinary goroutines.
@@ -75,7 +78,7 @@ func (f *File) chunks(p []byte, off int64, do func(b, p []byte, at, skip int64) 
 	}
 	block := int64(f.limits.LogicalBlock)
 	size := min(bounceSize, (int64(len(p))+2*block-1)&^(block-1)+block)
-	mem, err := uring.NewMem(int(size), uring.MemOptions{})
+	mem, release, err := bounceBuffer(int(size))
 	if err != nil {
 		return err
 	}
@@ -87,13 +90,36 @@ func (f *File) chunks(p []byte, off int64, do func(b, p []byte, at, skip int64) 
 		if whole > size { // the last block does not fit any more
 			whole, n = size&^(block-1), size&^(block-1)-skip
 		}
-		err = do(mem.Bytes()[:whole], p[:n], at, skip)
+		err = do(mem[:whole], p[:n], at, skip)
 		p, off = p[n:], off+n
 	}
-	if cerr := mem.Close(); err == nil {
+	if cerr := release(); err == nil {
 		err = cerr
 	}
 	return err
+}
+
+// smallBounce is the size of the buffers that are used again. An attach makes dozens of small reads and writes, and each
+// new mapping would stop the page faults of all threads, and interrupt all CPUs at its end.
+const smallBounce = 64 << 10
+
+var smallBounces = sync.Pool{New: func() any {
+	page := uintptr(unix.Getpagesize())
+	b := make([]byte, smallBounce+page)
+	return (*[smallBounce]byte)(b[-uintptr(unsafe.Pointer(&b[0]))&(page-1):])
+}}
+
+// bounceBuffer returns page-aligned memory of at least size bytes, with any content.
+func bounceBuffer(size int) (mem []byte, release func() error, err error) {
+	if size <= smallBounce {
+		b := smallBounces.Get().(*[smallBounce]byte)
+		return b[:], func() error { smallBounces.Put(b); return nil }, nil
+	}
+	m, err := uring.NewMem(size, uring.MemOptions{})
+	if err != nil {
+		return nil, nil, err
+	}
+	return m.Bytes(), m.Close, nil
 }
 
 // pread fills b, or as much as there is.

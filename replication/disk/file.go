@@ -50,7 +50,20 @@ func keyOf(st *unix.Stat_t) key {
 var table = struct {
 	sync.Mutex
 	files map[key]*File
-}{files: map[key]*File{}}
+	busy  map[key]chan struct{} // These files are being opened or closed. The channel is closed when that has ended.
+}{files: map[key]*File{}, busy: map[key]chan struct{}{}}
+
+// outsideTable opens or closes a file while the table is unlocked, so that one disk does not hold up all others. The
+// table is locked before and after the call.
+func outsideTable(k key, openOrClose func()) {
+	ended := make(chan struct{})
+	table.busy[k] = ended
+	table.Unlock()
+	openOrClose()
+	table.Lock()
+	delete(table.busy, k)
+	close(ended)
+}
 
 // Open opens a block device or a regular file for direct I/O, exclusively (a
 // regular file by flock), or shares the one that is open already. A file system
@@ -59,16 +72,24 @@ var table = struct {
 //
 // Errors wrap the errno: EBUSY where somebody else holds the device.
 func Open(path string, readOnly bool) (*File, error) {
-	table.Lock()
-	defer table.Unlock()
 	var st unix.Stat_t
 	if err := unix.Stat(path, &st); err != nil {
 		return nil, fmt.Errorf("open %s: %w", path, err)
 	}
-	if f := table.files[keyOf(&st)]; f != nil {
+	k := keyOf(&st)
+	table.Lock()
+	defer table.Unlock()
+	for ended := table.busy[k]; ended != nil; ended = table.busy[k] {
+		table.Unlock()
+		<-ended
+		table.Lock()
+	}
+	f := table.files[k]
+	if f != nil {
 		return f.share(readOnly)
 	}
-	f, err := open(path, readOnly)
+	var err error
+	outsideTable(k, func() { f, err = open(path, readOnly) })
 	if err != nil {
 		return nil, err
 	}
@@ -219,6 +240,11 @@ func (f *File) Close() error {
 	}
 	delete(table.files, f.key)
 	var err error
+	outsideTable(f.key, func() { err = f.close() })
+	return err
+}
+
+func (f *File) close() (err error) {
 	if !f.block && !f.Hangs() && !f.keepsLock.Load() { // or the lock stays until a process that is just being started lets go of our descriptors
 		err = unix.Flock(f.fd, unix.LOCK_UN)
 	}

@@ -197,3 +197,36 @@ func isInTable(path string) bool {
 	defer table.Unlock()
 	return table.files[keyOf(&st)] != nil
 }
+
+// A file that is being opened or closed holds up only those who want the same file.
+func TestOpenWaitsOnlyForItsOwnFile(t *testing.T) {
+	slow, other := filepath.Join(t.TempDir(), "slow"), filepath.Join(t.TempDir(), "other")
+	var st unix.Stat_t
+	if err := errors.Join(os.WriteFile(slow, make([]byte, 4096), 0o600), os.WriteFile(other, make([]byte, 4096), 0o600), unix.Stat(slow, &st)); err != nil {
+		t.Fatal(err)
+	}
+	use := func(path string) error {
+		f, err := Open(path, false)
+		if err != nil {
+			return err
+		}
+		return f.Close()
+	}
+	const users = 8
+	results := make(chan error, users)
+	table.Lock()
+	outsideTable(keyOf(&st), func() {
+		for range users {
+			go func() { results <- use(slow) }()
+		}
+		if err := use(other); err != nil || len(results) > 0 {
+			t.Errorf("another file: %v; %d opens of the busy file have ended", err, len(results))
+		}
+	})
+	table.Unlock()
+	for range users { // None of them may find the file locked by another.
+		if err := <-results; err != nil {
+			t.Error(err)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package knowndisks
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -214,6 +215,17 @@ func (b *Book) NoteSectors(v Volume, sectors uint64) error {
 		return nil
 	}
 	n.Sectors = sectors
+	return b.write(*n)
+}
+
+// NoteUse remembers the size of a volume whose disk stays attached, and the bytes at which the latest writes began, the
+// newest first. A later Sample includes those places, also if it is another daemon's.
+func (b *Book) NoteUse(v Volume, sectors uint64, written []uint64) error {
+	n := b.read(v)
+	if n == nil || n.damage != nil {
+		return nil
+	}
+	n.Sectors, n.Written = cmp.Or(sectors, n.Sectors), latestPlaces(written, n.Written)
 	return b.write(*n)
 }
 

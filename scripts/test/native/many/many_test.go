@@ -51,7 +51,10 @@ func TestAll(t *testing.T) {
 }
 
 // TestMany prints figures for each number of resources.
-func TestMany(t *testing.T) {
+func TestMany(t *testing.T) { forEachStep(t, measure) }
+
+// forEachStep runs a benchmark for each number of resources that was asked for.
+func forEachStep(t *testing.T, measure func(t *testing.T, count int)) {
 	steps := os.Getenv(stepsEnv)
 	if steps == "" {
 		t.Skipf("a benchmark: %s=10,100,1000", stepsEnv)
