@@ -70,10 +70,15 @@ func (n *Connection) acksStable() bool {
 	return n.tellsStableWrites() && n.net.Protocol == ProtocolC && !n.net.TwoPrimaries
 }
 
-// besidePrimary reports whether the peer with UpToDate data is Primary too.
+// besidePrimary reports whether a peer with UpToDate data is Primary too. A disk that is about to be detached counts,
+// because it may still win after a crash of both nodes.
 func (d *Device) besidePrimary() bool {
-	p := d.upToDatePeer()
-	return p != nil && p.conn.role == state.Primary
+	for _, p := range d.peerDevices() {
+		if p != nil && p.established() && p.isGoodCopy() && p.conn.role == state.Primary {
+			return true
+		}
+	}
+	return false
 }
 
 // submitFlushRemote handles a flush on a volume that has no UpToDate disk here, so only the peers can
