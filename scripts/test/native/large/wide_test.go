@@ -180,14 +180,19 @@ func (s *survey) manyResources(count int) {
 	for _, m := range s.all[:2] {
 		m.Put("/etc/urbd.conf", "include \"/etc/urbd.d/*.res\";\n")
 		m.Put("/etc/urbd.d/others.res", text.String())
-		m.Sh(fmt.Sprintf("for i in $(seq 0 %d); do truncate -s 8M /srv/other$i; done", count-2))
+		m.Sh(fmt.Sprintf("systemctl start urbd; for i in $(seq 0 %d); do truncate -s 8M /srv/other$i; done", count-2))
 	}
 	s.beta.Sh("urbdadm create-md --force all; urbdadm up all")
 	s.time("create-md all", alpha, "urbdadm create-md --force all")
 	s.time("up all, wait-connect all", alpha, "urbdadm up all; urbdadm wait-connect all")
-	alpha.Sh("urbdadm new-current-uuid --clear-bitmap all")
+	alpha.Sh("for r in $(urbdadm sh-resources); do urbdadm new-current-uuid --clear-bitmap $r/0; done")
 	s.time("init of one more", alpha, "urbdadm init demo "+onThree+"; urbdadm wait-sync demo")
-	alpha.Sh("systemd-run --unit exporter urbd-exporter; until " + scrape + "; do sleep 0.1; done")
+	top, err := filepath.Abs("../../../..")
+	if err != nil {
+		s.b.Fatal(err)
+	}
+	alpha.RunFor(5*time.Minute, "go", "build", "-C", top, "-trimpath", "-o", "/srv/urbd-exporter", "./cmd/urbd-exporter")
+	alpha.Sh("systemd-run --unit exporter /srv/urbd-exporter; until " + scrape + "; do sleep 0.1; done")
 	for _, command := range []string{"urbdadm --version", "urbdadm role demo", "urbdadm status demo", "urbdadm status", "urbdsetup status --json",
 		"urbdsetup events2 --now", "urbdadm health demo", "urbdadm health", "urbdadm may-stop", "urbdadm doctor", "urbdadm adjust all"} {
 		s.timeMany(command, alpha, 5, command+" || [ $? -le 2 ]") // The votes of a lab are in memory, which is a warning.
