@@ -107,8 +107,8 @@ packages: ## deb and rpm for amd64 and arm64, in out/packages
 	@VERSION='$(VERSION)' scripts/dist/packages/build
 
 .PHONY: image
-image: ## an OCI image in out/image (ARCHES="amd64 arm64")
-	@VERSION='$(VERSION)' ARCHES='$(ARCHES)' scripts/dist/image/build
+image: ## an OCI image in out/image (ARCHES="amd64 arm64"; CSI=no leaves the CSI driver out)
+	@VERSION='$(VERSION)' ARCHES='$(ARCHES)' CSI='$(CSI)' scripts/dist/image/build
 
 .PHONY: demo
 demo: ## two nodes, file systems, a cut cable, a fail-over

@@ -55,3 +55,33 @@ tolerations:
 extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []
+
+# The CSI driver, which gives PersistentVolumeClaims their volumes. Switch it off below another control plane.
+csi:
+  enabled: true
+  # The kubelet's folder on the nodes. k0s and MicroK8s have another one.
+  kubeletDir: /var/lib/kubelet
+  storageClass:
+    # "" makes no class.
+    name: urbd
+    # With true, the class also serves the claims that name none.
+    isDefault: false
+    # 2 is two disks and a tie-breaker, and 3 is three disks.
+    copies: 2
+    fsType: ext4
+    # With Retain, a volume outlasts its claim.
+    reclaimPolicy: Delete
+  agent:
+    # The port on each node's own address. It accepts only the controller's certificate.
+    port: 9944
+    # The share of the file system of /var/lib/urbd/volumes that volumes leave free.
+    reservePercent: 20
+    resources:
+      requests: {cpu: 10m, memory: 64Mi}
+  controller:
+    # How long a volume has to be without a Primary in reach before its pods are moved.
+    failOverAfter: 5s
+    # How long a node has to be away before its copies are rebuilt elsewhere.
+    rebuildAfter: 30m
+    resources:
+      requests: {cpu: 10m, memory: 64Mi}

@@ -1,5 +1,6 @@
 // Command notices prints the licences of what is linked into the programs that are
-// installed: their texts go where the programs go.
+// installed: their texts go where the programs go. Its arguments are the packages of the
+// programs, in the module of the working directory. Without any, they are urbd's own.
 package main
 
 import (
@@ -13,13 +14,16 @@ import (
 )
 
 func main() {
-	if err := run(); err != nil {
+	if err := run(os.Args[1:]); err != nil {
 		fmt.Fprintln(os.Stderr, "notices:", err)
 		os.Exit(1)
 	}
 }
 
-func run() error {
+func run(programs []string) error {
+	if len(programs) == 0 {
+		programs = []string{"./cmd/urbd", "./cmd/urbd-exporter", "./cmd/urbdadm", "./cmd/urbdsetup", "./cmd/urbdmeta"}
+	}
 	root, err := output("env", "GOROOT")
 	if err != nil {
 		return err
@@ -27,8 +31,8 @@ func run() error {
 	if err := notice("Go's standard library", strings.TrimSpace(root)); err != nil {
 		return err
 	}
-	list, err := output("list", "-deps", "-f", "{{with .Module}}{{if not .Main}}{{.Path}} {{.Version}}\t{{.Dir}}{{end}}{{end}}",
-		"./cmd/urbd", "./cmd/urbd-exporter", "./cmd/urbdadm", "./cmd/urbdsetup", "./cmd/urbdmeta")
+	const format = "{{with .Module}}{{if not .Main}}{{.Path}} {{.Version}}\t{{.Dir}}{{end}}{{end}}"
+	list, err := output(append([]string{"list", "-deps", "-f", format}, programs...)...)
 	if err != nil {
 		return err
 	}

@@ -117,7 +117,7 @@ var jobs = []job{
 	{
 		name: "container-test", about: "the image under runc is replaced below a file system",
 		variables: []variable{{"N", "20"}, kernel},
-		commands: []string{deps, "make image ARCHES=amd64",
+		commands: []string{deps, "make image ARCHES=amd64 CSI=no",
 			"env URBD_IMAGE=out/image URBD_REPLACEMENTS=$N " + guestTest + "-v -timeout 1h -run TestContainer_"},
 	},
 	{
@@ -159,6 +159,21 @@ var jobs = []job{
 		commands:  []string{chartTest},
 	},
 	{
+		name: "claims", about: "the life of Kubernetes' claims under three real kubelets",
+		variables: []variable{{"KUBE_BIN", ""}},
+		commands:  []string{kubeletDeps, imageOfChart, "env KUBE_BIN=$KUBE_BIN scripts/test/kubelets/claims"},
+	},
+	{
+		name: "claims-storm", about: "pods write while nodes, the CSI driver and the API server fail",
+		variables: []variable{{"KUBE_BIN", ""}, {"SECONDS", "1200"}, {"SEED", "1"}},
+		commands:  []string{kubeletDeps, imageOfChart, "env KUBE_BIN=$KUBE_BIN scripts/test/kubelets/storm $SECONDS $SEED"},
+	},
+	{
+		name: "claims-bench", about: "the time of one claim and of 50, and the memory of the CSI driver's agents",
+		variables: []variable{{"KUBE_BIN", ""}},
+		commands:  []string{kubeletDeps, imageOfChart, "env KUBE_BIN=$KUBE_BIN scripts/test/kubelets/bench"},
+	},
+	{
 		name: "blockstor-test", about: "blockstor, from the source tree BLOCKSTOR, drives urbd through a volume's life",
 		variables: []variable{{"BLOCKSTOR", ""}, {"KUBE_BIN", ""}},
 		commands:  []string{blockstorTest},
@@ -184,6 +199,8 @@ const (
 	guestTest      = "go run ./scripts/test/guesttest "
 	longGuestTest  = guestTest + "-cpus 2 -timeout 3h "
 	kubernetesTest = "go test -count=1 -v -timeout 2h -tags ecosystem ./scripts/test/native/kubernetes "
+	kubeletDeps    = deps + " containerd containernetworking-plugins curl"
+	imageOfChart   = "make image ARCHES=amd64 VERSION=0.5"
 	chartTest      = kubernetesTest + "-run ^TestChart$"
 	blockstorTest  = "env BLOCKSTOR=$BLOCKSTOR " + kubernetesTest + "-run ^TestBlockstor$"
 )

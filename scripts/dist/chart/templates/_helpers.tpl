@@ -27,3 +27,31 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 image: {{ printf "%s:%s" .Values.image.repository (toString .Values.image.tag) | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 {{- end }}
+
+{{- define "urbd.agentSelector" -}}
+app.kubernetes.io/name: urbd-csi-agent
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{- define "urbd.controllerSelector" -}}
+app.kubernetes.io/name: urbd-csi-controller
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{- define "urbd.driver" -}}
+csi.urbd.github.io
+{{- end }}
+
+{{/* It is empty unless the driver is wanted. "helm upgrade --reuse-values" from 0.4 has no such values. */}}
+{{- define "urbd.hasDriver" -}}
+{{ if eq (toString (.Values.csi).enabled) "true" }}yes{{ end }}
+{{- end }}
+
+{{- define "urbd.unprivileged" -}}
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 65534
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+{{- end }}

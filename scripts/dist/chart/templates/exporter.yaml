@@ -37,12 +37,7 @@ spec:
                 fieldRef: {fieldPath: status.hostIP}
           ports:
             - {name: metrics, containerPort: {{ .Values.metrics.port }}}
-          securityContext:
-            runAsNonRoot: true
-            runAsUser: 65534
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
+          {{- include "urbd.unprivileged" . | nindent 10 }}
           resources:
             {{- toYaml .Values.metrics.resources | nindent 12 }}
 {{- end }}

@@ -1,0 +1,75 @@
+{{- if include "urbd.hasDriver" . }}
+{{- $name := printf "%s-csi-controller" (include "urbd.name" .) }}
+# Both pods watch for dead nodes. The one that holds the Lease changes volumes, and the other's sidecars wait.
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "urbd.labels" . | nindent 4 }}
+spec:
+  replicas: 2
+  strategy:
+    rollingUpdate: {maxUnavailable: 1, maxSurge: 0}
+  selector:
+    matchLabels:
+      {{- include "urbd.controllerSelector" . | nindent 6 }}
+  template:
+    metadata:
+      labels:
+        {{- include "urbd.controllerSelector" . | nindent 8 }}
+      annotations:
+        kubectl.kubernetes.io/default-container: controller
+    spec:
+      serviceAccountName: {{ $name }}
+      enableServiceLinks: false
+      {{- with pick .Values "priorityClassName" "nodeSelector" "imagePullSecrets" }}
+      {{- toYaml . | nindent 6 }}
+      {{- end }}
+      # It does not tolerate all taints, so that it leaves a node that is dead or drained.
+      tolerations:
+        - {key: node-role.kubernetes.io/control-plane, operator: Exists, effect: NoSchedule}
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels:
+                  {{- include "urbd.controllerSelector" . | nindent 18 }}
+      containers:
+        - name: controller
+          {{- include "urbd.image" . | nindent 10 }}
+          command:
+            - /usr/sbin/urbd-csi
+            - controller
+            - --namespace={{ .Release.Namespace }}
+            - --agent-port={{ .Values.csi.agent.port }}
+            - {{ printf "--fail-over-after=%v" .Values.csi.controller.failOverAfter | quote }}
+            - {{ printf "--rebuild-after=%v" .Values.csi.controller.rebuildAfter | quote }}
+          {{- include "urbd.unprivileged" . | nindent 10 }}
+          terminationMessagePolicy: FallbackToLogsOnError
+          resources:
+            {{- toYaml .Values.csi.controller.resources | nindent 12 }}
+          volumeMounts:
+            - {name: socket, mountPath: /csi}
+            - {name: tls, mountPath: /tls, readOnly: true}
+        {{- range $sidecar, $flags := dict
+          "provisioner" (list "--extra-create-metadata" "--default-fstype=ext4" "--kube-api-qps=50" "--kube-api-burst=100")
+          "resizer" (list "--handle-volume-inuse-error=false") }}
+        - name: {{ $sidecar }}
+          {{- include "urbd.image" $ | nindent 10 }}
+          command: [/usr/sbin/csi-{{ $sidecar }}, --csi-address=/csi/csi.sock, --timeout=120s, --retry-interval-max=30s]
+          args: {{ toJson $flags }}
+          {{- include "urbd.unprivileged" $ | nindent 10 }}
+          resources:
+            requests: {cpu: 5m, memory: 32Mi}
+          volumeMounts:
+            - {name: socket, mountPath: /csi}
+        {{- end }}
+      volumes:
+        - name: socket
+          emptyDir: {}
+        - name: tls
+          secret: {secretName: {{ $name }}}
+{{- end }}

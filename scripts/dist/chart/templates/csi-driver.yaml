@@ -1,0 +1,34 @@
+{{- if include "urbd.hasDriver" . }}
+apiVersion: storage.k8s.io/v1
+kind: CSIDriver
+metadata:
+  name: {{ include "urbd.driver" . }}
+  labels:
+    {{- include "urbd.labels" . | nindent 4 }}
+spec:
+  # urbd's election refuses a second writer, so a pod need not wait until a dead node has been detached.
+  attachRequired: false
+  fsGroupPolicy: File
+  volumeLifecycleModes: [Persistent]
+{{- with .Values.csi.storageClass }}
+{{- if .name }}
+---
+apiVersion: storage.k8s.io/v1
+kind: StorageClass
+metadata:
+  name: {{ .name | quote }}
+  labels:
+    {{- include "urbd.labels" $ | nindent 4 }}
+  annotations:
+    storageclass.kubernetes.io/is-default-class: {{ .isDefault | quote }}
+provisioner: {{ include "urbd.driver" $ }}
+parameters:
+  copies: {{ .copies | quote }}
+  csi.storage.k8s.io/fstype: {{ .fsType | quote }}
+reclaimPolicy: {{ .reclaimPolicy | quote }}
+# The pod's node gets one of the disks.
+volumeBindingMode: WaitForFirstConsumer
+allowVolumeExpansion: true
+{{- end }}
+{{- end }}
+{{- end }}

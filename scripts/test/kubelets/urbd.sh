@@ -1,0 +1,106 @@
+# shellcheck shell=bash
+# Puts urbd on the cluster of rig.sh, as the manual says, and has the load and its judge.
+#
+# The nodes have no ublk. So the daemons serve NBD sockets, of which nbdfuse and a loop device make block
+# devices. Such a device does not outlast its daemon, and shows a growth only when it is made again.
+
+top=$(realpath "$(dirname "${BASH_SOURCE[0]}")/../../..")
+
+# cluster NODE...: starts Kubernetes with the image of "make image", and with a copy of the chart that does without ublk.
+cluster() {
+	control_plane
+	tar -C "$top/out/image" -cf "$RIG/images/urbd.tar" . || fail "there is no image: run 'make image'"
+	mkdir -p "$RIG"/{scripts/dist,tools} && cp -r "$top/scripts/dist/chart" "$RIG/scripts/dist/"
+	cp "$(command -v busybox)" "$RIG/tools/"
+	# The helper leaves the agent's container, so that the devices outlast an agent as ublk's do.
+	cat >"$RIG/tools/nbd" <<-END
+		#!/tools/busybox sh
+		PATH=/usr/sbin:/usr/bin:/sbin:/bin exec /tools/busybox nsenter -t 1 -m -- /bin/sh -c 'echo 0 >/sys/fs/cgroup/system/cgroup.procs && exec "\$0" "\$@"' '$top/cmd/urbd-csi/testdata/nbd-helper' "\$@"
+	END
+	chmod +x "$RIG/tools/nbd"
+	local chart=$RIG/scripts/dist/chart
+	sed -i /URBD_BLOCK_DEVICES_ONLY/d "$chart/templates/daemonset.yaml"
+	sed -i -e 's|^\( *\)- agent$|&\n\1- --nbd-helper=/tools/nbd|' -e 's|^\( *\)- {name: tls, mountPath.*|&\n\1- {name: tools, mountPath: /tools}|' \
+		-e "s|^\( *\)- name: tls\$|\1- {name: tools, hostPath: {path: $RIG/tools}}\n&|" "$chart/templates/csi-agent.yaml"
+	sed -i 's/^\( *reservePercent:\).*/\1 0/' "$chart/values.yaml" # The nodes share this machine's disk.
+	boot "$@"
+	ready "$@"
+}
+
+# manual HEADING: runs the commands below a heading of the manual's page.
+manual() {
+	awk -v heading="$1" '/^#/ && !code { wanted = substr($0, index($0, " ") + 1) == heading } /^```/ { code = $0 == "```sh"; next } code && wanted' \
+		"$top/docs/kubernetes.md" | sed -e 's|REGISTRY/|localhost/|' -e 's|image: busybox|image: localhost/busybox:rig|' >"$RIG/manual.sh"
+	[ -s "$RIG/manual.sh" ] && (cd "$RIG" && bash -e manual.sh) || fail "the manual's '$1'"
+}
+
+rolled_out() {
+	local part
+	for part in daemonset/urbd daemonset/urbd-csi-agent deployment/urbd-csi-controller; do
+		quiet kubectl -n urbd rollout status --timeout=300s "$part" || fail "$part: $(story)"
+	done
+}
+
+health() { kubectl -n urbd exec deployment/urbd-csi-controller -- urbd-csi health 2>&1; }
+healthy() { PATIENCE=300 PAUSE=2 await quiet health || fail "the volumes stay unwell: $(story)"; }
+
+# story: what a failure needs for its explanation.
+story() {
+	echo
+	kubectl get pods,pvc -A -o wide
+	kubectl get events --sort-by=.lastTimestamp | tail -15
+	kubectl -n urbd logs --prefix --tail 15 -l app.kubernetes.io/name=urbd-csi-controller
+	health
+} 2>&1
+
+since() { echo "$(($(date +%s%3N) - $1)) ms"; }
+
+# claim NAME SPEC, class NAME PARAMETERS: make these objects.
+claim() { claim_text "$@" | quiet kubectl create -f - || fail "the claim $1"; }
+claim_text() { printf -- '---\n%s\n' "{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: $1}, spec: {resources: {requests: {storage: 64Mi}}, $2}}"; }
+class() {
+	quiet kubectl create -f - <<<"{apiVersion: storage.k8s.io/v1, kind: StorageClass, metadata: {name: $1}, provisioner: csi.urbd.github.io,
+		allowVolumeExpansion: true, parameters: {$2}}" || fail "the class $1"
+}
+
+# writers NAME COUNT [CLASS]: a StatefulSet whose pods append numbered records to a file of their volume. A record is
+# noted in $RIG/answered/POD, with its node, only after its flush has been answered.
+writers() {
+	mkdir -p "$RIG/answered"
+	kubectl apply -f - >/dev/null <<-END || fail "the StatefulSet $1"
+		{apiVersion: apps/v1, kind: StatefulSet, metadata: {name: $1}, spec: {
+		  replicas: $2, podManagementPolicy: Parallel, selector: {matchLabels: {app: $1}},
+		  volumeClaimTemplates: [{metadata: {name: data}, spec: {storageClassName: ${3:-urbd}, accessModes: [ReadWriteOnce], resources: {requests: {storage: 320Mi}}}}],
+		  template: {metadata: {labels: {app: $1}}, spec: {
+		    terminationGracePeriodSeconds: 1,
+		    containers: [{name: writer, image: "localhost/busybox:rig",
+		      env: [{name: NODE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}],
+		      command: [sh, -c, 'touch /data/log && i=\$(wc -l </data/log) || exit;
+		        while i=\$((i + 1)); echo \$i \$NODE >>/data/log && sync /data/log /data; do echo \$i \$NODE >>/answered/\$HOSTNAME; sleep 0.2; done'],
+		      volumeMounts: [{name: data, mountPath: /data}, {name: answered, mountPath: /answered}]}],
+		    volumes: [{name: answered, hostPath: {path: $RIG/answered}}]}}}}
+	END
+}
+
+# newest POD: the number and the node of the last record that was answered.
+newest() { tail -1 "$RIG/answered/$1" 2>/dev/null || echo 0 none; }
+node_of() { newest "$1" | cut -d' ' -f2; }
+has_written() { # POD AFTER NOT_ON
+	local number node
+	read -r number node < <(newest "$1")
+	[ "${number:-0}" -gt "$2" ] && [ "$node" != "$3" ]
+}
+
+# writes POD [NOT_ON]: waits for a further record, from another node than NOT_ON.
+writes() {
+	PATIENCE=300 PAUSE=0.1 await has_written "$1" "$(newest "$1" | cut -d' ' -f1)" "${2:-none}" || fail "$1 does not write: $(story)"
+}
+
+# judge POD: the volume has each answered record. Two writers would have given one number twice, each with its own node.
+judge() {
+	local answered=$RIG/$1.answered stored=$RIG/$1.stored
+	cp "$RIG/answered/$1" "$answered"
+	await kubectl exec "$1" -- cat /data/log >"$stored" 2>/dev/null || fail "the records of $1 cannot be read: $(story)"
+	! cut -d' ' -f1 "$answered" | sort | uniq -d | grep . || fail "$1 had these numbers answered twice"
+	! grep -avxFf "$stored" "$answered" || fail "$1 has lost these records"
+}
