@@ -1,6 +1,7 @@
 package provision
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -12,6 +13,7 @@ import (
 	"github.com/urbd/urbd/internal/backup/unfinished"
 	"github.com/urbd/urbd/internal/folders"
 	"github.com/urbd/urbd/internal/ondisk/knowndisks"
+	"github.com/urbd/urbd/internal/ondisk/lastknown"
 	"github.com/urbd/urbd/internal/ondisk/verifies"
 	"github.com/urbd/urbd/internal/provision/confedit"
 	"github.com/urbd/urbd/internal/scrub/scrubbed"
@@ -89,7 +91,11 @@ func (a *agent) removeResource() error {
 		scrubbed.ForgetRecord(folders.VarLib, name), unfinished.Forget(folders.VarLib, name)); err != nil {
 		return err
 	}
-	if d, err := a.definition(); err != nil || d == nil {
+	d, err := a.definition()
+	if err != nil || d == nil {
+		return err
+	}
+	if err := removeNotes(name, d.host(a.survey.Name)); err != nil {
 		return err
 	}
 	path := a.survey.File
@@ -111,6 +117,20 @@ func (a *agent) removeResource() error {
 		}
 	}
 	return atomicfile.Edit(path, []byte(rest))
+}
+
+// removeNotes removes the last sizes of a host's disks, and the links by which handlers find the configuration. h may be nil.
+func removeNotes(resource string, h *host) error {
+	paths := []string{filepath.Join(folders.Run, "drbd-resource-"+resource+".conf")}
+	for _, v := range cmp.Or(h, &host{}).Volumes {
+		paths = append(paths, lastknown.File(folders.VarLib, v.Minor), filepath.Join(folders.Run, fmt.Sprintf("drbd-minor-%d.conf", v.Minor)))
+	}
+	for _, path := range paths {
+		if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
 }
 
 // removeFile removes the resource's file, with what init has added to the main file for it. It leaves a file that the
