@@ -37,7 +37,7 @@ import (
 
 const (
 	helperPath = "cmd/urbd-csi/testdata/nbd-helper" // From the top of the tree.
-	patience   = 3 * time.Minute
+	patience   = 2 * time.Minute
 	mib        = 1 << 20
 )
 
@@ -208,7 +208,7 @@ func (s *site) awaitNothingLeft() {
 			return fmt.Errorf("there is the Secret %+v", all[0])
 		}
 		for i, n := range s.nodes {
-			if left := n.Shell(`find /var/lib/urbd /etc/urbd.d /run/urbd -name '*v-*'; grep -rls 'v-[0-9a-f]\{32\}' /var/lib/urbd || true`); left != "" || len(s.api.Nodes()[i].Labels) > 0 {
+			if left := n.Shell(`find /var/lib/urbd /etc/urbd.d /run/urbd -name "*v-*" -o -name "*100[0-9]*"; grep -rls 'v-[0-9a-f]\{32\}' /var/lib/urbd || true`); left != "" || len(s.api.Nodes()[i].Labels) > 0 {
 				return fmt.Errorf("%s has the labels %q and the files %q", n.Name, s.api.Nodes()[i].Labels, left)
 			}
 		}

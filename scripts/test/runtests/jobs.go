@@ -52,6 +52,10 @@ var jobs = []job{
 		commands: []string{"scripts/test/debian-units"},
 	},
 	{
+		name: "csi", about: "the driver for Kubernetes on real daemons, without kubelets: a fail-over, rebuilds, and the time of 50 claims",
+		commands: []string{"go -C cmd/urbd-csi test -count=1 -v -timeout 30m -run ^TestFailOverAndRebuilding$ -bench . -benchtime 1x . -long"},
+	},
+	{
 		name: "scenarios", about: "lists the situations of DRBD 9 clusters that have no test yet",
 		commands: []string{"go run ./scripts/test/scenarios"},
 	},

@@ -32,6 +32,7 @@ var stages = map[string]func(*tally) error{
 	"lint":         lint,
 	"unit-waiting": unitWaiting,
 	"unit-pure":    unitPure,
+	"csi":          csi,
 	"race":         race,
 	"sim":          simulate,
 	"guest":        func(t *tally) error { return guest(t, nil) },

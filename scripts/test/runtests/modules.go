@@ -44,7 +44,10 @@ func eachModule(check func(goModule) error) error {
 
 func loadModule(dir string) (goModule, error) {
 	m := goModule{dir: dir, tagged: map[string][]string{}}
-	// This also fetches what the module needs. What vet and lint say is a finding, so they must not have to.
+	// What vet and lint say is a finding, so they must not have to fetch what the module or its tests need.
+	if out, err := m.in(command("go", "mod", "download")).CombinedOutput(); err != nil {
+		return m, fmt.Errorf("fetch the modules for %s: %w\n%s", dir, err, out)
+	}
 	c := m.in(command("go", "list", "-f", `{{range .IgnoredGoFiles}}{{$.Dir}}/{{.}}{{"\n"}}{{end}}`, "./..."))
 	c.Stderr = os.Stderr
 	out, err := c.Output()

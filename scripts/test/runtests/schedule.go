@@ -28,9 +28,9 @@ func newRun() *run { return &run{begin: time.Now()} }
 // smallest machine has cores, so that their time limits hold. Stages that only compute run
 // beside them from the start, at the lowest priority, and leave no core idle.
 //
-//	build, vet | unit-waiting, race | guest ..............
-//	           |                    | interop | guest-newer | guest
-//	           | sim, unit-pure, lint ....................
+//	build, vet | unit-waiting, csi, race | guest ..............
+//	           |                         | interop | guest-newer | guest
+//	           | sim, unit-pure, lint .........................
 //
 // Guests have time limits, so they do not begin before race has ended: tests on this machine
 // start many processes at once.
@@ -51,6 +51,7 @@ func (r *run) everything() {
 	hostDone := make(chan struct{})
 	lanes.Go(func() {
 		r.stage("unit-waiting")
+		r.stage("csi")
 		r.stage("race")
 		close(hostDone)
 		_, _ = io.WriteString(freed, strings.Repeat("\n", vm.AtOnce()-1))

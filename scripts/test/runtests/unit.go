@@ -93,6 +93,11 @@ func unitPure(t *tally) error {
 	return t.testPackages("unit", lowPriority("go", "test", uncached, "-timeout", hungLowPriority), pure.MatchString)
 }
 
+// csi runs the tests of the driver for Kubernetes, which is a module of its own.
+func csi(t *tally) error {
+	return t.goTest("csi", goModule{dir: "cmd/urbd-csi"}.in(command("go", "test", uncached, "-timeout", hung, "-json", "-vet=off", "./...")))
+}
+
 // race is the one build with cgo: the race detector's runtime is C.
 func race(t *tally) error {
 	c := command("go", "test", "-race", uncached, "-timeout", hung)

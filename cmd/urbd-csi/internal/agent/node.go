@@ -68,7 +68,7 @@ func readyRecord(id string) (*volume.Volume, error) {
 	return c.Record, nil
 }
 
-// locked does something under the lock of a volume, and gives its error a code.
+// locked does something under the lock of a volume or of a path, and gives its error a code.
 func (a *Agent) locked(ctx context.Context, id string, do func() error) error {
 	unlock, err := a.locks.Lock(ctx, id)
 	if err != nil {
@@ -186,7 +186,9 @@ func (a NodeService) NodePublishVolume(ctx context.Context, q *csi.NodePublishVo
 	if err := cmp.Or(request.Needs("volume id", q.VolumeId), request.NeedsPath(q.TargetPath), request.CheckCapability(q.VolumeCapability), request.NeedsPath(q.StagingTargetPath)); err != nil {
 		return nil, err
 	}
-	return &csi.NodePublishVolumeResponse{}, a.whenStaged(ctx, q.VolumeId, q.StagingTargetPath, q.VolumeCapability, func() error { return a.publish(ctx, q) })
+	return &csi.NodePublishVolumeResponse{}, a.whenStaged(ctx, q.VolumeId, q.StagingTargetPath, q.VolumeCapability, func() error {
+		return a.locked(ctx, q.TargetPath, func() error { return a.publish(ctx, q) })
+	})
 }
 
 func (a *Agent) publish(ctx context.Context, q *csi.NodePublishVolumeRequest) error {

@@ -83,15 +83,16 @@ type Controller struct {
 	placing   sync.Mutex // It is held from the look at numbers and space until the Secret has taken its share.
 	creations chan struct{}
 
-	mu    sync.Mutex
-	heard map[string]answer // By node.
-	busy  map[string]bool   // The keys of the jobs that run in the background.
+	mu       sync.Mutex
+	heard    map[string]answer    // By node.
+	failures map[string]time.Time // By volume, when its claim was last told of one.
+	busy     map[string]bool      // The keys of the jobs that run in the background.
 }
 
 // New returns a controller that does nothing yet.
 func New(o Options, cluster Cluster, log zerolog.Logger) *Controller {
 	return &Controller{Options: o, cluster: cluster, agents: link.NewClient(o.TLSDir), log: log, creations: make(chan struct{}, plannersAtOnce),
-		heard: map[string]answer{}, busy: map[string]bool{}}
+		heard: map[string]answer{}, failures: map[string]time.Time{}, busy: map[string]bool{}}
 }
 
 // Lead lets this controller change volumes until term ends.

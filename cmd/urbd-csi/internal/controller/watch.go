@@ -22,6 +22,8 @@ const (
 	newsPatience = 15 * time.Second
 	// newsPeriod repeats a warning before its event expires.
 	newsPeriod = 30 * time.Minute
+	// repeatPeriod is how often a repair that fails again and again says so.
+	repeatPeriod = 5 * time.Minute
 )
 
 // watch is the state of the rounds. Only their goroutine has it, and it never waits for anybody.
@@ -123,6 +125,18 @@ func (c *Controller) tell(ctx context.Context, id string, claim Claim, e Event) 
 	}
 }
 
+// isNews reports whether no failed repair of a volume has been told of lately.
+func (c *Controller) isNews(id string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	maps.DeleteFunc(c.failures, func(_ string, at time.Time) bool { return time.Since(at) > repeatPeriod })
+	_, isTold := c.failures[id]
+	if !isTold {
+		c.failures[id] = time.Now()
+	}
+	return !isTold
+}
+
 func (c *Controller) label(ctx context.Context, v *volume.Volume, w decide.World, pods []Pod) {
 	if v.Phase != volume.Ready && v.Phase != volume.Deleting || w.Overtaken(v) != nil || w.Dispute(v) != "" {
 		return
@@ -178,6 +192,9 @@ func (c *Controller) repair(ctx context.Context, id string, claim Claim, overdue
 		}
 		err := c.takeNextStep(ctx, id, claim, overdue)
 		if unlock(); err != nil && ctx.Err() == nil {
+			if !c.isNews(id) {
+				claim = Claim{} // Only the log has every try.
+			}
 			c.tell(ctx, id, claim, Event{true, "RepairFailed", err.Error()})
 			_ = pause.For(ctx, retryPeriod)
 		}
