@@ -1,10 +1,13 @@
 package main
 
 import (
+	"context"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/container-storage-interface/spec/lib/go/csi"
 	"github.com/kubernetes-csi/csi-test/v5/pkg/sanity"
 	"google.golang.org/grpc"
 )
@@ -13,10 +16,19 @@ func TestSanity(t *testing.T) {
 	s := newSite(t, time.Hour)
 	config := sanity.NewTestConfig()
 	config.Address, config.ControllerAddress = "unix://"+s.socket("alpha"), "unix://"+s.socket("controller")
-	config.DialOptions = append(config.DialOptions, grpc.WithUnaryInterceptor(s.repeatWhileUnavailable))
+	config.DialOptions = append(config.DialOptions, grpc.WithChainUnaryInterceptor(growXFS, s.repeatWhileUnavailable))
 	config.ControllerDialOptions = config.DialOptions
 	config.StagingPath, config.TargetPath = filepath.Join(s.dir, "staging"), filepath.Join(s.dir, "target")
-	config.TestVolumeSize, config.TestVolumeExpandSize, config.IdempotentCount = 16*mib, 24*mib, 2
+	config.TestVolumeSize, config.TestVolumeExpandSize, config.IdempotentCount = 16*mib, 304*mib, 2
 	sanity.Test(t, config)
 	s.awaitNothingLeft()
+}
+
+// growXFS gives XFS to the volumes that the suite grows on a node, because it names no file system itself. A mounted ext4
+// grows only with CAP_SYS_RESOURCE, which root lacks in many containers.
+func growXFS(ctx context.Context, method string, q, r any, conn *grpc.ClientConn, call grpc.UnaryInvoker, options ...grpc.CallOption) error {
+	if create, isCreate := q.(*csi.CreateVolumeRequest); isCreate && strings.HasPrefix(create.Name, "sanity-node-expand-volume") {
+		create.VolumeCapabilities[0].GetMount().FsType = "xfs"
+	}
+	return call(ctx, method, q, r, conn, options...)
 }

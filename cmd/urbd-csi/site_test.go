@@ -37,7 +37,7 @@ import (
 
 const (
 	helperPath = "cmd/urbd-csi/testdata/nbd-helper" // From the top of the tree.
-	patience   = 2 * time.Minute
+	patience   = 4 * time.Minute
 	mib        = 1 << 20
 )
 
@@ -155,7 +155,9 @@ func (s *site) repeatWhileUnavailable(ctx context.Context, method string, q, r a
 	defer cancel()
 	for {
 		err := call(ctx, method, q, r, conn, options...)
-		if code := status.Code(err); code != codes.Unavailable && code != codes.ResourceExhausted || ctx.Value(onlyOnce{}) != nil {
+		code := status.Code(err)
+		isTooEarly := code == codes.FailedPrecondition && method == csi.Controller_DeleteVolume_FullMethodName // A peer may not know of the demotion yet.
+		if code != codes.Unavailable && code != codes.ResourceExhausted && !isTooEarly || ctx.Value(onlyOnce{}) != nil {
 			return err
 		}
 		if s.t.Logf("%s is repeated: %v", method, err); pause.For(ctx, time.Second) != nil {

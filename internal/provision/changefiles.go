@@ -13,6 +13,7 @@ import (
 	"github.com/urbd/urbd/internal/backup/unfinished"
 	"github.com/urbd/urbd/internal/folders"
 	"github.com/urbd/urbd/internal/ondisk/knowndisks"
+	"github.com/urbd/urbd/internal/ondisk/lasthandlers"
 	"github.com/urbd/urbd/internal/ondisk/lastknown"
 	"github.com/urbd/urbd/internal/ondisk/verifies"
 	"github.com/urbd/urbd/internal/provision/confedit"
@@ -119,8 +120,9 @@ func (a *agent) removeResource() error {
 	return atomicfile.Edit(path, []byte(rest))
 }
 
-// removeNotes removes the last sizes of a host's disks, and the links by which handlers find the configuration. h may be nil.
+// removeNotes removes the last sizes of a host's disks, and what handlers know of the configuration. h may be nil.
 func removeNotes(resource string, h *host) error {
+	lasthandlers.Remove(folders.Run, resource)
 	paths := []string{filepath.Join(folders.Run, "drbd-resource-"+resource+".conf")}
 	for _, v := range cmp.Or(h, &host{}).Volumes {
 		paths = append(paths, lastknown.File(folders.VarLib, v.Minor), filepath.Join(folders.Run, fmt.Sprintf("drbd-minor-%d.conf", v.Minor)))

@@ -50,7 +50,7 @@ func (c *Controller) change(ctx context.Context, id string, do func(context.Cont
 		return status.Error(codes.Aborted, err.Error())
 	}
 	defer unlock()
-	v, w, err := c.load(ctx, id)
+	v, w, err := c.load(ctx, id, true)
 	if err == nil {
 		err = do(ctx, v, w)
 	}

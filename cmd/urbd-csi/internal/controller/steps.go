@@ -13,8 +13,8 @@ import (
 )
 
 // load returns a volume as the Secret and the nodes have it now, or nil if none of them has it. A Secret that is older than
-// the nodes' record, or is missing, is written from that. The caller holds the volume's lock.
-func (c *Controller) load(ctx context.Context, id string) (*volume.Volume, decide.World, error) {
+// the nodes' record is written from that, and with mayAdopt so is a missing one. The caller holds the volume's lock.
+func (c *Controller) load(ctx context.Context, id string, mayAdopt bool) (*volume.Volume, decide.World, error) {
 	found, err := c.cluster.ReadVolumes(ctx, id)
 	if err != nil {
 		return nil, nil, err
@@ -26,6 +26,7 @@ func (c *Controller) load(ctx context.Context, id string) (*volume.Volume, decid
 		return nil, nil, fmt.Errorf("%s has several Secrets. Delete them all: the right one is made anew from the nodes", id)
 	case len(found) == 1:
 		v, newer = found[0], w.Overtaken(found[0])
+	case !mayAdopt:
 	case r != nil:
 		adopted := *r
 		newer = &adopted

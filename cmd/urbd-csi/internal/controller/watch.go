@@ -202,7 +202,8 @@ func (c *Controller) repair(ctx context.Context, id string, claim Claim, overdue
 }
 
 func (c *Controller) takeNextStep(ctx context.Context, id string, claim Claim, overdue decide.Overdue) error {
-	v, w, err := c.load(ctx, id)
+	_, isWanted := c.cluster.Claims()[id]
+	v, w, err := c.load(ctx, id, isWanted)
 	if v == nil {
 		return err
 	}

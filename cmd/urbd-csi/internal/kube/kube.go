@@ -43,8 +43,10 @@ type Cluster struct {
 	nodes, pods, volumes, secrets cache.Indexer
 }
 
-// Connect returns when the caches are filled. They follow the API server until ctx ends.
-func Connect(ctx context.Context, config *rest.Config, namespace string) (*Cluster, error) {
+var podIndexers = cache.Indexers{byClaim: func(o any) ([]string, error) { return claimsOf(o.(*core.Pod)), nil }}
+
+// newCluster makes the clients, and no caches.
+func newCluster(config *rest.Config, namespace string) (*Cluster, error) {
 	scheme := runtime.NewScheme()
 	if err := errors.Join(core.AddToScheme(scheme), coordination.AddToScheme(scheme)); err != nil {
 		return nil, err
@@ -60,7 +62,14 @@ func Connect(ctx context.Context, config *rest.Config, namespace string) (*Clust
 	if c.core, err = client("/api", core.SchemeGroupVersion); err != nil {
 		return nil, err
 	}
-	if c.leases, err = client("/apis", coordination.SchemeGroupVersion); err != nil {
+	c.leases, err = client("/apis", coordination.SchemeGroupVersion)
+	return c, err
+}
+
+// Connect returns when the caches are filled. They follow the API server until ctx ends.
+func Connect(ctx context.Context, config *rest.Config, namespace string) (*Cluster, error) {
+	c, err := newCluster(config, namespace)
+	if err != nil {
 		return nil, err
 	}
 	var filled []cache.InformerSynced
@@ -75,7 +84,7 @@ func Connect(ctx context.Context, config *rest.Config, namespace string) (*Clust
 	c.nodes = follow("nodes", "", "", &core.Node{}, nil)
 	c.volumes = follow("persistentvolumes", "", "", &core.PersistentVolume{}, nil)
 	c.secrets = follow("secrets", namespace, secretLabel, &core.Secret{}, nil)
-	c.pods = follow("pods", "", "", &core.Pod{}, cache.Indexers{byClaim: func(o any) ([]string, error) { return claimsOf(o.(*core.Pod)), nil }})
+	c.pods = follow("pods", "", "", &core.Pod{}, podIndexers)
 	if !cache.WaitForCacheSync(ctx.Done(), filled...) {
 		return nil, fmt.Errorf("the API server has not listed the nodes, pods, volumes and secrets: %w", context.Cause(ctx))
 	}

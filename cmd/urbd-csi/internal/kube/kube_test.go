@@ -1,0 +1,140 @@
+package kube
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	coordination "k8s.io/api/coordination/v1"
+	core "k8s.io/api/core/v1"
+	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/rest"
+	"k8s.io/client-go/tools/cache"
+
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
+)
+
+// leaseServer is an API server that has one Lease.
+type leaseServer struct {
+	mu      sync.Mutex
+	lease   *coordination.Lease
+	version int
+}
+
+// A candidate is a controller with its own way to that server.
+type candidate struct {
+	server       *leaseServer
+	isCut, leads atomic.Bool
+	stop         context.CancelFunc
+}
+
+func (c *candidate) RoundTrip(q *http.Request) (*http.Response, error) {
+	if c.isCut.Load() {
+		return nil, errors.New("cut off")
+	}
+	s, w := c.server, httptest.NewRecorder()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	w.Header().Set("Content-Type", "application/json")
+	next := &coordination.Lease{}
+	switch {
+	case q.Method == http.MethodGet && s.lease == nil:
+		w.WriteHeader(http.StatusNotFound)
+	case q.Method == http.MethodGet:
+		_ = json.NewEncoder(w).Encode(s.lease)
+	case json.NewDecoder(q.Body).Decode(next) != nil || s.lease != nil && s.lease.ResourceVersion != next.ResourceVersion:
+		w.WriteHeader(http.StatusConflict)
+	default:
+		s.version++
+		s.lease, next.ResourceVersion = next, fmt.Sprint(s.version)
+	}
+	return w.Result(), nil
+}
+
+func TestOneControllerLeadsAtATime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := &leaseServer{}
+		start := func(name string) *candidate {
+			ctx, stop := context.WithCancel(t.Context())
+			c := &candidate{server: server, stop: stop}
+			cluster, err := newCluster(&rest.Config{Host: "api.invalid", Transport: c}, "urbd")
+			if err != nil {
+				t.Fatal(err)
+			}
+			go cluster.Compete(ctx, name, func(term context.Context) {
+				c.leads.Store(true)
+				context.AfterFunc(term, func() { c.leads.Store(false) })
+			})
+			synctest.Wait()
+			return c
+		}
+		a, b := start("a"), start("b")
+		expectAfter := func(d time.Duration, leader *candidate) {
+			t.Helper()
+			for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+				if synctest.Wait(); a.leads.Load() && b.leads.Load() {
+					t.Fatal("both lead")
+				}
+			}
+			if !leader.leads.Load() {
+				t.Fatalf("after %v the one that should lead does not", d)
+			}
+		}
+		expectAfter(time.Minute, a)
+		a.isCut.Store(true)
+		expectAfter(leaseDuration+3*leasePeriod, b)
+		a.isCut.Store(false)
+		expectAfter(time.Minute, b)
+		b.stop()
+		expectAfter(2*leasePeriod, a)
+	})
+}
+
+func TestADamagedSecretKeepsItsNumberAndSaysNothingElse(t *testing.T) {
+	good := volume.Volume{ID: volume.IDFor("data"), Number: 7, Generation: 3, Phase: volume.Deleting, Size: volume.Grain}
+	text, _ := json.Marshal(good)
+	secret := func(name, id string, text []byte) *volume.Volume {
+		return volumeOf(&core.Secret{ObjectMeta: meta.ObjectMeta{Name: name, Labels: map[string]string{secretLabel: id}}, Data: map[string][]byte{secretKey: text}})
+	}
+	if v := secret("volume-7", good.ID, text); v.Phase != volume.Deleting || secret("volume-07", good.ID, text) != nil || secret("7", good.ID, text) != nil {
+		t.Errorf("the name of a Secret is misread: %+v", v)
+	}
+	for _, v := range []*volume.Volume{secret("volume-8", good.ID, text), secret("volume-8", volume.IDFor("other"), text), secret("volume-8", good.ID, text[1:]), secret("volume-8", "..", nil)} {
+		if v.Number != 8 || v.Phase != "" || v.Generation != 0 || v.ID == ".." {
+			t.Errorf("a damaged Secret is read as %+v", v)
+		}
+	}
+}
+
+func TestWhichPodsMayMove(t *testing.T) {
+	c := &Cluster{pods: cache.NewIndexer(cache.MetaNamespaceKeyFunc, podIndexers)}
+	for name, change := range map[string]func(*core.Pod){
+		"owned":     func(*core.Pod) {},
+		"bare":      func(p *core.Pod) { p.OwnerReferences = nil },
+		"opted-out": func(p *core.Pod) { p.Annotations = map[string]string{failOverAnnotation: "false"} },
+		"ended":     func(p *core.Pod) { p.Status.Phase = core.PodSucceeded },
+		"elsewhere": func(p *core.Pod) { p.Namespace = "other" },
+	} {
+		p := &core.Pod{ObjectMeta: meta.ObjectMeta{Namespace: "shop", Name: name, OwnerReferences: []meta.OwnerReference{{Controller: new(true)}}},
+			Spec: core.PodSpec{Volumes: []core.Volume{{}, {VolumeSource: core.VolumeSource{PersistentVolumeClaim: &core.PersistentVolumeClaimVolumeSource{ClaimName: "data"}}}}}}
+		change(p)
+		if cached, err := slim(p); err != nil || c.pods.Add(cached) != nil {
+			t.Fatal("the pod is not cached")
+		}
+	}
+	got := map[string]bool{}
+	for _, p := range c.Pods("shop/data") {
+		got[p.Name] = p.MayMove
+	}
+	if want := "map[bare:false opted-out:false owned:true]"; fmt.Sprint(got) != want {
+		t.Errorf("%v, want %s", got, want)
+	}
+}
