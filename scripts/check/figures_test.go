@@ -32,27 +32,20 @@ func tableBelow(t *testing.T, name, heading string) (rows [][]string) {
 	return rows
 }
 
-// The README shows the columns of protocol C, and among its rows is the one in which urbd is slowest.
+// The README shows a whole table of the slow disks and links, so also the row in which urbd is slowest.
 func TestREADMEHasTheMeasuredFigures(t *testing.T) {
-	var measured [][]string
-	for _, row := range tableBelow(t, "docs/performance.md", "Beside kernel DRBD") {
-		measured = append(measured, []string{row[0], row[1], row[3], row[5]})
+	top, err := root()
+	if err != nil {
+		t.Fatal(err)
 	}
-	has := func(rows [][]string, row []string) bool {
-		return slices.ContainsFunc(rows, func(other []string) bool { return slices.Equal(other, row) })
+	_, section, _ := strings.Cut(page(t, top, "docs/performance.md"), "\n## On slow disks and links\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	table := " --- |\n"
+	for _, row := range tableBelow(t, "README.md", "Speed") {
+		table += "| " + strings.Join(row, " | ") + " |\n"
 	}
-	shown := tableBelow(t, "README.md", "Speed")
-	for _, row := range shown {
-		if !has(measured, row) {
-			t.Errorf("the README has %q, and docs/performance.md does not", row)
-		}
-	}
-	for column := 1; column < len(measured[0]); column++ {
-		// Figures below 1 have the same form, so they sort as text.
-		slowest := slices.MinFunc(measured, func(a, b []string) int { return strings.Compare(a[column], b[column]) })
-		if !has(shown, slowest) {
-			t.Errorf("the README leaves out %q", slowest)
-		}
+	if !strings.Contains(section+"\n", table+"\n") {
+		t.Errorf("docs/performance.md, \"On slow disks and links\", has no table with just the README's rows:\n%s", table)
 	}
 }
 
