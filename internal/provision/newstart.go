@@ -87,7 +87,7 @@ func (s *newStart) readSetup(spec *Spec) error {
 	if err != nil {
 		return fmt.Errorf("what the state %s holds beside its volumes cannot be used: %w. Add --data-only to do without it", s.state.Name(), err)
 	}
-	s.carried = carriedSettings(s.setup.Resource, len(spec.Nodes), spec.disks())
+	s.carried = carriedSettings(s.setup.Resource, spec.voters(), spec.disks())
 	return nil
 }
 
@@ -117,8 +117,8 @@ func (p *plan) prepareStart(stderr io.Writer) {
 	if s.setup.ServiceLacksSecret() {
 		s.whyNotAService = "a state holds no password. Put that in the place of " + setup.Blank
 	}
-	if len(p.members) < 3 {
-		s.whyNotAService = "it needs three nodes. Add one with 'urbdadm apply'"
+	if p.spec.voters() < 3 {
+		s.whyNotAService = "it needs three nodes. Add one, or a witness, with 'urbdadm apply'"
 	}
 	for _, m := range p.members {
 		if _, err := m.ask(request{Step: stepService, Start: &startRequest{Service: s.setup.Service, IsTrial: true}}); err != nil {

@@ -36,6 +36,14 @@ const (
 // errNoPair refuses a witness for other nodes than two servers.
 var errNoPair = errors.New("a witness is the third vote of exactly two nodes, which both have a disk. Name two such nodes, or do without the witness")
 
+// voters counts the nodes and the witness.
+func (s *Spec) voters() int {
+	if s.Witness != nil && s.Witness.Address != "" {
+		return len(s.Nodes) + 1
+	}
+	return len(s.Nodes)
+}
+
 // check asks the witness whether it would take the resource. That changes nothing.
 func (w *WantedWitness) check() error {
 	if w == nil || w.Address == "" || w.Address == link.Calls {

@@ -23,7 +23,13 @@ const mib = 1 << 20
 // daemon, an ssh server, empty disks /dev/sdb and /dev/sdc, and no configuration.
 func freshMachines(t *testing.T, names ...string) *native.Cluster {
 	t.Helper()
-	c := native.New(t, native.Options{Nodes: names, Diskless: names, Down: true, Spare: 1, DiskMB: 32})
+	return freshMachinesWith(t, native.Options{Nodes: names})
+}
+
+func freshMachinesWith(t *testing.T, o native.Options) *native.Cluster {
+	t.Helper()
+	o.Diskless, o.Down, o.Spare, o.DiskMB = o.Nodes, true, 1, 32
+	c := native.New(t, o)
 	c.Each(func(n *native.Node) {
 		n.Shell(fmt.Sprintf(`mkdir /run/etc /run/dev; cp -a /dev/. /run/dev; cp -a %s /run/dev/sdb; cp -a %s /run/dev/sdc
 			mount --bind /run/dev /dev; mount --bind /run/etc /etc; mount -t tmpfs own /var/log; mount -t tmpfs own /mnt`, n.Disk(0).Path, n.Disk(1).Path))

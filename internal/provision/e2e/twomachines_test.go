@@ -53,7 +53,7 @@ func TestManual_TwoMachines(t *testing.T) {
 				witness.Kill()
 			}
 			var token string
-			witness, token = startWitness(t, far, name)
+			witness, token = startWitness(far, name)
 			alpha.Put("/etc/token", token)
 		}
 		for _, one := range s.steps {

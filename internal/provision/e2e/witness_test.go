@@ -13,9 +13,11 @@ import (
 )
 
 // startWitness runs a witness with a new folder on a node, and returns it with its token.
-func startWitness(t *testing.T, n *lab.Node, name string) (*lab.Proc, string) {
-	t.Helper()
-	folder := "/run/" + name
+func startWitness(n *lab.Node, name string) (*lab.Proc, string) {
+	return startWitnessIn(n, name, "/run/"+name)
+}
+
+func startWitnessIn(n *lab.Node, name, folder string) (*lab.Proc, string) {
 	token := strings.TrimSpace(n.Run("urbd", "witness", "token", "site", "--state", folder))
 	running := n.Start(name, "urbd", "witness", "--state", folder)
 	running.AwaitLog("the witness is ready")
@@ -72,7 +74,7 @@ func TestWitnessOfARunningPair(t *testing.T) {
 		expectText(t, alpha.Fails("sh", "-c", "urbdadm apply demo --yes "+words).Stderr, why)
 		expectEqual(t, "the file", contentOf(t, alpha, resourceFile), before)
 	}
-	first, token := startWitness(t, delta.Node, "first")
+	first, token := startWitness(delta.Node, "first")
 	expectText(t, alpha.Shell("urbdadm init demo alpha:/dev/sdb beta:/dev/sdb --yes; urbdadm wait-sync demo"), "A witness is recommended")
 	stop := keepWriting(t, alpha)
 
@@ -92,7 +94,7 @@ func TestWitnessOfARunningPair(t *testing.T) {
 	first.Kill()
 	awaitOutput(t, alpha, "urbdadm health demo", "Check that the witness runs")
 	awaitOutput(t, alpha, "urbdadm health demo", "could not survive the loss of a node now")
-	second, token := startWitness(t, delta.Node, "second")
+	second, token := startWitness(delta.Node, "second")
 	put(t, alpha, "/run/token", token+"\n", 0o600)
 	expectText(t, apply("--witness delta --token-file /run/token"), "takes the place")
 	stop()
@@ -101,7 +103,7 @@ func TestWitnessOfARunningPair(t *testing.T) {
 	beta.Run("urbdadm", "up", "demo")
 	beta.Run("urbdadm", "disconnect", "demo")
 	second.Kill()
-	_, token = startWitness(t, delta.Node, "third")
+	_, token = startWitness(delta.Node, "third")
 	refuses("--witness delta --token "+token, "add --force")
 	expectText(t, apply("--force --witness delta --token "+token), "Repeat this command")
 	awaitOutput(t, alpha, "urbdadm status demo | grep -c connection: ; true", "0")

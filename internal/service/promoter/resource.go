@@ -72,7 +72,7 @@ func Unfit(r *control.Resource) string {
 	}
 	cannot := r.Name + " cannot have a service, because "
 	if len(r.Connections) < 2 {
-		return cannot + "it has fewer than three nodes. Two nodes cannot tell a dead peer from a cut cable, so both would run the service. Add a tie-breaker, which needs no disk"
+		return cannot + "it has fewer than three nodes. Two nodes cannot tell a dead peer from a cut cable, so both would run the service. Add a tie-breaker, which needs no disk, or a witness with 'urbdadm apply --witness'"
 	}
 	if slices.ContainsFunc(r.Connections, func(c control.Connection) bool { return c.Net.TwoPrimaries }) {
 		return cannot + "it allows two Primaries, and both would mount the volumes. Remove allow-two-primaries on all nodes, and run 'urbdadm adjust " + r.Name + "' there"

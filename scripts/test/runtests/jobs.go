@@ -25,6 +25,11 @@ var jobs = []job{
 		commands:  []string{storm + endlessTest + "-run ^TestApplyStorm$ ./internal/provision/e2e"},
 	},
 	{
+		name: "witness-storm", about: "two servers behind address translation and a far witness under load, while each dies and is cut off",
+		variables: []variable{{"SECONDS", "1200"}, {"SEED", ""}},
+		commands:  []string{storm + endlessTest + "-run ^TestWitnessStorm$ ./internal/provision/e2e"},
+	},
+	{
 		name: "backup-storm", about: "a repeated backup under load while things break, judged by restores; ONLY is a part of a trouble's name",
 		variables: []variable{{"SECONDS", "600"}, {"SEED", ""}, {"ONLY", ""}},
 		commands:  []string{storm + "URBD_STORM_ONLY=$ONLY " + endlessTest + "-run ^TestBackupStorm$ ./internal/backup/farcopy/e2e"},
