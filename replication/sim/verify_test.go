@@ -49,6 +49,7 @@ func (p *Pair) load(v *Volume, from, end unit.Sector) (stop func()) {
 
 // plant makes a sector of a node's disk different behind the back of its core.
 func (v *Volume) plant(at unit.Sector) {
+	v.n.w.order.writes = nil // The disk is about to lose what was written there.
 	for _, c := range []*content{&v.disk.now, &v.disk.stable} {
 		c.data[at] ^= 0x5555
 	}
