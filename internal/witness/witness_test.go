@@ -96,8 +96,11 @@ func TestRevokedOrLostToken(t *testing.T) {
 	}
 
 	// A damaged list ends no link, and a lost one ends all.
-	if err := os.WriteFile(r.Folder.sitesPath(), []byte("{"), 0o600); err != nil || r.reload() == nil && r.reload() == nil {
-		t.Fatalf("the damage has not been noticed: %v", err)
+	if err := os.WriteFile(r.Folder.sitesPath(), []byte("{"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if errors.Join(r.reload(), r.reload()) == nil { // One of them may give way to the witness's own.
+		t.Fatal("the damage has not been noticed")
 	}
 	isAlive(t, kept)
 	os.Remove(r.Folder.sitesPath())
