@@ -336,19 +336,22 @@ func TestFewRoundTrips(t *testing.T) {
 	trips, fast := make(chan int, 1), wire
 	defer func() { wire = fast }()
 	wire = func(to io.Writer, from io.Reader) {
-		b, count := make([]byte, mib), 0
-		for ; ; count++ {
-			time.Sleep(delay)
+		var held []byte
+		for b, count := make([]byte, mib), 0; ; {
+			from.(*os.File).SetReadDeadline(time.Now().Add(delay))
 			length, err := from.Read(b)
-			if err != nil {
+			if held = append(held, b[:length]...); err != nil && len(held) > 0 {
+				to.Write(held)
+				held, count = nil, count+1
+			}
+			if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 				trips <- count
 				return
 			}
-			to.Write(b[:length])
 		}
 	}
 	n.backUp(t, p)
-	if count := <-trips; count > 32+2 { // The second pass makes two calls.
+	if count := <-trips; count > 32 {
 		t.Errorf("the comparison of 64 batches has taken %d round trips", count)
 	}
 }
