@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"bytes"
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -155,9 +156,15 @@ func TestRestore_RepeatedAfterInterruption(t *testing.T) {
 	alpha.Kill()
 	alpha.Boot()
 	alpha.AwaitTakeOver()
-	for _, pid := range alpha.Processes("restore", folder) {
-		check(t, unix.Kill(pid, unix.SIGCONT))
-	}
+	lab.Eventually(t, patience, "the end of the restore", func() error { // strace stops it once for each thread that writes.
+		for _, pid := range alpha.Processes("restore", folder) {
+			_ = unix.Kill(pid, unix.SIGCONT) // It may have ended.
+		}
+		if restoring.Running() {
+			return errors.New(restoring.Log())
+		}
+		return nil
+	})
 	if restoring.Wait(patience) == 0 {
 		t.Fatalf("the restore has succeeded without its daemon:\n%s", restoring.Log())
 	}

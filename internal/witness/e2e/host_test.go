@@ -30,6 +30,7 @@ func TestUnitAndContainer(t *testing.T) {
 		t.Fatal(err)
 	}
 	far := servicelab.Install(t, l, "../../..")[0]
+	t.Chdir("/") // The tree may lie below one of these folders.
 	far.Shell("for d in /tmp /var/tmp; do mount -t tmpfs own $d; done")
 	far.Boot()
 	far.Sh("systemctl enable --now urbd-witness")
