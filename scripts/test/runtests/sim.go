@@ -14,15 +14,15 @@ import (
 // all of them. One that corrects a defect, or makes lives different, puts the new sums here and names the reason in its
 // message; the flag -digests tells which lives differ.
 const (
-	livesDigest    = "ed975566b3603d1c"
-	lives9Digest   = "87ed36ebc175df32"
-	clusterDigest  = "3db70a4b00b6775b"
-	aimedDigest    = "0b7290342edbf066"
-	v08Digest      = "6f6c8bb39e2fd0b3"
-	sickDigest     = "eac34e5d025c11e9"
-	rotDigest      = "3e0cd7341e216186"
-	kernelsDigest  = "b3217becb7ba0bc1"
-	defaultsDigest = "b8a7412591b2fc49"
+	livesDigest    = "cecb59c381db0304"
+	lives9Digest   = "063b87aa3cf2e310"
+	clusterDigest  = "245b6f68f84bbe5e"
+	aimedDigest    = "bb5d49f503b958d4"
+	v08Digest      = "40518379f1e05522"
+	sickDigest     = "433277bbfc0e8da6"
+	rotDigest      = "f57d205c8ab27e89"
+	kernelsDigest  = "8807722e639e4be5"
+	defaultsDigest = "6c64fe3b95e7aa42"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
