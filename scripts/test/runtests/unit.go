@@ -60,8 +60,8 @@ const atOnce = "4"
 // others, on a machine that may be busy. At the lowest priority it may wait for a whole run.
 const (
 	hung            = "25m"
-	hungGuest       = "15m"
-	hungLowPriority = "60m"
+	hungGuest       = "25m"
+	hungLowPriority = "80m"
 )
 
 // uncached makes go test run a package although it has passed before. With -trimpath the go
