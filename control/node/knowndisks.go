@@ -170,6 +170,9 @@ func (r *resource) rememberContents(v *volume, b *bind.Backing) {
 		var store func() error
 		err := errors.Join(dataErr, metaErr)
 		if err == nil {
+			err = data.Sync() // What a failed disk has only in its cache would be another sample after a power cut.
+		}
+		if err == nil {
 			store, err = r.n.knownDisks.Sample(name, data, place, written)
 		}
 		for _, f := range []*disk.File{data, meta} {
