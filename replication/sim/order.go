@@ -27,6 +27,7 @@ type placeInOrder struct {
 	begun, answered uint64
 	promised        uint64    // When the application was told that the write is stable.
 	foundOn         nodes.Set // The disks that have been judged for this write.
+	isExempt        bool
 }
 
 // writesOrdered is about how many writes are remembered.
@@ -36,11 +37,23 @@ func (o *writeOrder) begin(op *operation) {
 	o.clock++
 	op.order.begun = o.clock
 	if len(o.writes) >= writesOrdered {
-		o.writes = slices.DeleteFunc(o.writes, func(x *operation) bool { return x.Done || x.order.begun+16*writesOrdered < o.clock })
+		o.forgetOld()
 	}
 	if op.isWrite() {
 		o.writes = append(o.writes, op)
 	}
+}
+
+// forgetOld keeps only writes that are under way. One that overlaps a forgotten write may lose against it, and is not judged.
+func (o *writeOrder) forgetOld() {
+	isOld := func(x *operation) bool { return x.Done || x.order.begun+16*writesOrdered < o.clock }
+	for _, kept := range o.writes {
+		kept.order.isExempt = kept.order.isExempt || !isOld(kept) && slices.ContainsFunc(o.writes, func(x *operation) bool {
+			return isOld(x) && (!x.Done || x.order.answered > kept.order.begun) && x.vol == kept.vol &&
+				x.sector < kept.sector+unit.Sector(kept.n512) && kept.sector < x.sector+unit.Sector(x.n512)
+		})
+	}
+	o.writes = slices.DeleteFunc(o.writes, isOld)
 }
 
 // end takes the answer to a request. Where no disk has a cache, applications may take each answered write for stable.
@@ -77,7 +90,7 @@ func (v *Volume) checkOrder(at unit.Sector, value uint64) {
 	second := w.order.writes[i]
 	for _, first := range w.order.writes[:i] {
 		at := &first.order
-		if at.promised == 0 || at.promised > second.order.begun || at.foundOn.Has(int(n.ID)) || first.node != second.node || first.changes != w.changes {
+		if at.isExempt || at.promised == 0 || at.promised > second.order.begun || at.foundOn.Has(int(n.ID)) || first.node != second.node || first.changes != w.changes {
 			continue
 		}
 		at.foundOn |= nodes.Of(int(n.ID))
