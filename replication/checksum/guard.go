@@ -1,0 +1,190 @@
+package checksum
+
+import (
+	"fmt"
+	"slices"
+)
+
+// This file has the Guard's entry points, and hands each completion to the part that waits for it.
+
+// Guard keeps and checks the sums of one disk. One goroutine uses it. A Guard whose disk is given up is simply dropped;
+// its memory is in use until its own I/O has ended.
+type Guard struct {
+	plan Plan
+	host Host
+	cache
+	closer
+
+	void    []byte // The index of an open region.
+	label   IO
+	ownIO   int // How many of our own operations the disk has.
+	stopped func()
+
+	spareOps   []*op
+	waiting    []*op    // These wait for something other than their own I/O, oldest first.
+	changing   []change // The requests that may change sums, from their admission to their end.
+	rechecking *op      // This one has the scratch memory, and holds changes of its suspects.
+	scratch    []byte
+	starved    int // How many requests wait for memory.
+
+	isBusy, isDue, isStopped bool
+	backlog                  []deferred // Calls from within the Host's methods.
+
+	surveyed   uint64 // The number of regions that known counts.
+	known      int64
+	mismatches uint64
+}
+
+// deferred is a new request or a completion.
+type deferred struct {
+	op    *op
+	io    *IO
+	errno int32
+}
+
+// New returns the Guard of a disk.
+func New(p Plan, h Host, m Memory) *Guard {
+	scratch := m.Scratch()
+	g := &Guard{plan: p, host: h, void: scratch[:BlockBytes], scratch: scratch[2*BlockBytes:]}
+	g.cache = cache{memory: m, regions: map[uint64]*region{}, hasAllIndexes: p.IsNew}
+	beginBlock(g.void, voidMark, p.Seal)
+	if p.IsNew { // Nothing waits for the label. Without it the next attach draws another seal.
+		g.surveyed = p.regions()
+		g.label = IO{Request: Request{Kind: Write, Off: p.LabelAt(), Mem: scratch[BlockBytes : 2*BlockBytes], FUA: true}, job: writingLabel}
+		p.Label.Encode(p.Area, g.label.Mem)
+		g.issueOwn(&g.label)
+	}
+	return g
+}
+
+// Start begins a request. Its end may be told before Start returns.
+func (g *Guard) Start(r *Request) {
+	o := g.newOp(r)
+	if g.isBusy {
+		g.backlog = append(g.backlog, deferred{op: o})
+		return
+	}
+	g.isBusy = true
+	g.run(o)
+	g.catchUp()
+}
+
+// Done takes the end of an operation that the Host has issued.
+func (g *Guard) Done(x *IO, errno int32) {
+	if g.isBusy {
+		g.backlog = append(g.backlog, deferred{io: x, errno: errno})
+		return
+	}
+	g.isBusy = true
+	g.done(x, errno)
+	g.catchUp()
+}
+
+// CacheLost is called when the disk has failed a flush or a durable write that went past the Guard.
+func (g *Guard) CacheLost() {
+	if !g.isStopped {
+		g.forgetOpenRegions()
+	}
+}
+
+// Stop ends all checks and all writes of sums. Requests go straight to the disk from now on. then is called when the Guard
+// needs neither its area nor its memory any more. The seal must have left the stable superblock before.
+func (g *Guard) Stop(then func()) {
+	g.isStopped, g.stopped = true, then
+	g.wake()
+}
+
+// Stats returns the present figures.
+func (g *Guard) Stats() Stats {
+	return Stats{Bytes: g.plan.Start, Surveyed: min(g.surveyed*RegionBytes, g.plan.Start), Known: uint64(max(g.known, 0)),
+		Mismatches: g.mismatches, CachedBytes: uint64(g.held) * BlockBytes, OpenRegions: len(g.open)}
+}
+
+// wake has everything that waits looked at.
+func (g *Guard) wake() {
+	if g.isDue = true; !g.isBusy {
+		g.isBusy = true
+		g.catchUp()
+	}
+}
+
+// catchUp does all that has become possible.
+func (g *Guard) catchUp() {
+	for next := 0; g.isDue || next < len(g.backlog); {
+		if next < len(g.backlog) {
+			d := g.backlog[next]
+			if next++; d.op != nil {
+				g.run(d.op)
+			} else {
+				g.done(d.io, d.errno)
+			}
+			continue
+		}
+		g.isDue = false
+		g.runWaiting()
+		g.closeRegions()
+	}
+	g.backlog, g.isBusy = g.backlog[:0], false
+	if then := g.stopped; then != nil && g.ownIO == 0 {
+		g.stopped = nil
+		then()
+	}
+}
+
+func (g *Guard) runWaiting() {
+	g.starved = 0
+	g.waiting = slices.DeleteFunc(g.waiting, func(o *op) bool {
+		o.isWaiting = false
+		isWaiting := g.advance(o)
+		if isWaiting { // Otherwise o may be that of another request by now.
+			o.isWaiting = true
+		}
+		return !isWaiting
+	})
+}
+
+// run takes a request as far as it can go.
+func (g *Guard) run(o *op) {
+	if o.isWaiting {
+		g.isDue = true
+	} else if g.advance(o) {
+		o.isWaiting = true
+		g.waiting = append(g.waiting, o)
+	}
+}
+
+func (g *Guard) issueOwn(x *IO) {
+	x.IsOwn, x.Bytes = true, uint32(len(x.Mem))
+	g.ownIO++
+	g.host.Issue(x)
+}
+
+func (g *Guard) done(x *IO, errno int32) {
+	if x.IsOwn {
+		g.ownIO--
+	}
+	if x.FUA && errno != 0 && errno != errnoNoSpace && !g.isStopped {
+		g.forgetOpenRegions() // A disk without FUA of its own has failed a flush.
+	}
+	if o := x.op; o != nil {
+		g.partDone(o, x, errno)
+		g.run(o)
+		return
+	}
+	g.isDue = true
+	switch x.job {
+	case loading:
+		g.loaded(x.slot, errno)
+	case opening:
+		g.opened(x.slot.region, errno)
+	case writingPage:
+		g.pageWritten(x.slot, errno)
+	case flushing:
+		g.flushed(errno)
+	case writingIndex:
+		g.indexWritten(x.slot.region)
+	case writingLabel:
+	default:
+		panic(fmt.Sprintf("checksum: I/O for job %d has no request", x.job))
+	}
+}

@@ -1,0 +1,142 @@
+package checksum
+
+import (
+	"bytes"
+	"testing"
+)
+
+// plainDisk is a Host and a Memory whose disk does each operation at once, and loses nothing.
+type plainDisk struct {
+	g       *Guard
+	blocks  map[uint64][]byte
+	results map[uint64]Result
+	writes  int
+	taken   int
+	now     int64
+}
+
+func newPlainDisk(p Plan) *plainDisk {
+	d := &plainDisk{blocks: map[uint64][]byte{}, results: map[uint64]Result{}}
+	d.attach(p)
+	return d
+}
+
+func (d *plainDisk) attach(p Plan) {
+	d.g, d.taken = nil, 0
+	d.g = New(p, d, d)
+}
+
+func (d *plainDisk) Issue(x *IO) {
+	for at := uint64(0); at < uint64(len(x.Mem)); at += 512 {
+		if sector := x.Mem[at:][:512]; x.Kind == Write {
+			d.blocks[x.Off+at] = bytes.Clone(sector)
+		} else {
+			clear(sector[copy(sector, d.blocks[x.Off+at]):])
+		}
+	}
+	if x.Kind == Write {
+		d.writes++
+	}
+	if d.g != nil {
+		d.g.Done(x, 0)
+	}
+}
+
+func (d *plainDisk) Finish(id uint64, r Result) { d.results[id] = r }
+func (d *plainDisk) Mismatch(uint64)            {}
+func (d *plainDisk) FlushFailed()               {}
+func (d *plainDisk) Now() int64                 { return d.now }
+func (d *plainDisk) Give([]byte)                { d.taken-- }
+func (d *plainDisk) Surplus() int               { return 0 }
+func (d *plainDisk) Scratch() []byte            { return make([]byte, 4*BlockBytes) }
+
+func (d *plainDisk) Take() []byte {
+	if d.taken == LeastBlocks {
+		return nil
+	}
+	d.taken++
+	return make([]byte, BlockBytes)
+}
+
+func (d *plainDisk) do(t *testing.T, kind Kind, off uint64, mem []byte) Result {
+	t.Helper()
+	clear(d.results)
+	d.g.Start(&Request{ID: 1, Kind: kind, Off: off, Bytes: uint32(len(mem)), Mem: mem})
+	r, hasEnded := d.results[1]
+	if !hasEnded {
+		t.Fatalf("a request of kind %d at %d does not end", kind, off)
+	}
+	return r
+}
+
+func testPlan(t *testing.T) Plan {
+	a, ok := AreaBelow(64 << 30)
+	if !ok {
+		t.Fatal("no area")
+	}
+	return Plan{Area: a, Label: Label{Seal: 7, IsBlank: true}, IsNew: true}
+}
+
+func TestSumsOutlastEvictionsAndAnAttach(t *testing.T) {
+	p := testPlan(t)
+	d, data := newPlainDisk(p), bytes.Repeat([]byte{1, 2, 3, 4}, BlockBytes/2)
+	const places, step = 300, 200<<20 - BlockBytes
+	for i := range uint64(places) {
+		d.do(t, Write, i*step, data)
+	}
+	d.g.Settle(func() {})
+	p.IsNew = false
+	d.attach(p)
+	for i := range uint64(places) {
+		if r := d.do(t, Read, i*step+512, make([]byte, BlockBytes)); r.Errno != 0 {
+			t.Fatalf("place %d: a good read has errno %d", i, r.Errno)
+		}
+		d.blocks[i*step+BlockBytes+1024][5]++
+		if r := d.do(t, Read, i*step+512, make([]byte, BlockBytes)); r.Errno != ErrnoMismatch {
+			t.Fatalf("place %d: a read that touches a rotten block has errno %d", i, r.Errno)
+		}
+	}
+	for off := uint64(0); off < p.Start; off += RegionBytes {
+		if d.do(t, Survey, off, nil).Lacks {
+			t.Fatalf("the region at %d has lost sums", off)
+		}
+	}
+	if s := d.g.Stats(); s.Known != 2*places || s.Surveyed != p.Start {
+		t.Fatalf("%+v, want %d known sums", s, 2*places)
+	}
+}
+
+func TestOnlyTheFirstWriteOpensARegion(t *testing.T) {
+	d, data := newPlainDisk(testPlan(t)), make([]byte, BlockBytes)
+	d.writes = 0
+	for i := range uint64(10) {
+		d.do(t, Write, i<<22, data)
+	}
+	if d.writes != 11 {
+		t.Fatalf("ten writes took %d", d.writes)
+	}
+	for d.g.Stats().OpenRegions > 0 {
+		d.now = d.g.NextTimer()
+		d.g.Tick()
+	}
+	if d.now != 60e9 {
+		t.Fatalf("the region is closed after %d ns", d.now)
+	}
+	d.now = d.g.NextTimer()
+	if d.g.Tick(); d.g.NextTimer() != 0 {
+		t.Fatal("an idle disk keeps a timer")
+	}
+}
+
+func TestAreaIsSmallAndCoversTheData(t *testing.T) {
+	for _, end := range []uint64{8 << 20, 1<<30 - 40960, 256 << 30, 1<<40 + BlockBytes, 1 << 50} {
+		a, _ := AreaBelow(end)
+		last := a.Start/BlockBytes - 1
+		if share := float64(end-a.Start) / float64(end); share > 0.003 {
+			t.Errorf("the sums take %.4f of %d bytes", share, end)
+		}
+		if at := a.pageAt(last/regionBlocks, int(last/pageBlocks%regionPages)); at >= a.LabelAt() {
+			t.Errorf("on %d bytes the last page lies at %d, and the label at %d", end, at, a.LabelAt())
+		}
+	}
+}
