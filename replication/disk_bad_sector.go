@@ -17,9 +17,11 @@ import (
 
 // readFailed handles a read that our disk has failed. It returns true if the disk stays, and otherwise applies
 // on-io-error. isTest says that the range has just been written, so that mending it again would not help.
-func (d *Device) readFailed(s look.Span, isTest bool) (isBadSector bool) {
+func (d *Device) readFailed(s look.Span, errno int32, isTest bool) (isBadSector bool) {
 	if d.disk > state.Failed && !d.cache.failed {
-		if d.bad.Fail(s, d.c.now) {
+		if errno == look.ErrnoMismatch {
+			d.noteMismatch(s)
+		} else if d.bad.Fail(s, d.c.now) {
 			d.traceBadSector(s)
 		}
 		if d.upToDatePeer() == nil || !isTest && d.peersAnswerLooks() && d.bad.Count(d.c.now) < badblocks.Budget {
@@ -33,6 +35,13 @@ func (d *Device) readFailed(s look.Span, isTest bool) (isBadSector bool) {
 func (d *Device) traceBadSector(s look.Span) {
 	d.c.out.Trace = append(d.c.out.Trace, Transition{Kind: StBadSector, Vol: int(d.vol), Conn: -1,
 		Why: fmt.Sprintf("the disk cannot read the %d bytes at offset %d", (s.End - s.From).Bytes(), s.From.Bytes())})
+}
+
+func (d *Device) noteMismatch(s look.Span) {
+	if d.bad.Mismatch(s, d.c.now) {
+		d.c.out.Trace = append(d.c.out.Trace, Transition{Kind: StBadSector, Vol: int(d.vol), Conn: -1,
+			Why: fmt.Sprintf("a block of the %d bytes at offset %d does not fit its checksum", (s.End - s.From).Bytes(), s.From.Bytes())})
+	}
 }
 
 // onSlowReadError lists a range that the disk was slow to fail. A drive may serve nothing else while it retries, so each

@@ -28,11 +28,11 @@ func (c *Core) requestDiskDone(r *Request, errno int32) {
 	c.mayProceed = c.mayProceed || len(c.waiters) > 0
 	switch {
 	case errno == 0:
-		c.modLocal(r, completedOK)
+		c.modLocal(r, completedOK, 0)
 	case r.op == OpRead:
-		c.modLocal(r, readCompletedWithError)
+		c.modLocal(r, readCompletedWithError, errno)
 	default:
-		c.modLocal(r, writeCompletedWithError)
+		c.modLocal(r, writeCompletedWithError, errno)
 	}
 }
 
@@ -68,14 +68,14 @@ const (
 )
 
 // modLocal updates a request whose local I/O has ended.
-func (c *Core) modLocal(r *Request, ev localEvent) {
+func (c *Core) modLocal(r *Request, ev localEvent, errno int32) {
 	d := r.dev
 	r.local = r.local&^localPending | localCompleted
 	switch ev {
 	case completedOK:
 		r.local |= localOK
 	case readCompletedWithError:
-		if d.readFailed(look.Span(r.span()), false) {
+		if d.readFailed(look.Span(r.span()), errno, false) {
 			break
 		}
 		for _, p := range d.peerDevices() {

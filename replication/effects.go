@@ -104,6 +104,8 @@ type DiskIO struct {
 	MapOnly  bool   // For a read with Zero: nothing is read. EvDiskDone.Zero is true if the disk's map shows a hole.
 	Clear    bool   // For a discard: unless MayUnmap is set, space is given back only on a disk that is thin.
 	ID       IOID
+
+	Reading look.Reading // For a read: how the stored checksums are treated. The answer is in EvDiskDone.Check.
 }
 
 // Outbound is one packet to a peer. The shell copies Packet before the next Step. Buf holds the

@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"github.com/urbd/urbd/replication/look"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/transport/wire"
@@ -92,6 +93,8 @@ type Event struct {
 	Sum    []byte // For EvDiskDone of a DiskIO with Sum: the digest, or as many zero bytes if Errno is not 0. For EvPacket: see PayloadSum.
 	Zero   bool   // For EvDiskDone of a DiskIO with Zero: all the data that were read are zero.
 	Filled uint64 // With Zero: bit i is set if piece i of the data is not zero. See PieceSize.
+
+	Check look.Check // For EvDiskDone of a read that examines or learns, from a shell that stores checksums.
 
 	Conn     ConnIndex
 	Stream   wire.Stream

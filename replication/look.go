@@ -78,8 +78,11 @@ func (l *looking) span() look.Span {
 
 // asked returns the disks that take part.
 func (l *looking) asked() nodes.Set {
-	if l.Kind == look.Data {
+	switch l.Kind {
+	case look.Data:
 		return l.scene.good & nodes.Of(int(l.From))
+	case look.Forget:
+		return l.scene.good & nodes.Set(l.Learners)
 	}
 	return l.scene.good
 }
@@ -181,36 +184,48 @@ func (l *looking) ask() {
 	for _, p := range d.peerDevices() {
 		if p != nil && l.awaited&p.conn.node() != 0 {
 			k := &p.sendOn(wire.Data, wire.PLook).Packet
-			k.Sector, k.Size, k.BlockID, k.Flags = l.Sector, l.Bytes, idOfLooks|uint64(l.serial), uint32(l.Kind)
-			if nodes.Set(l.Tested)&p.conn.node() != 0 {
-				k.Flags |= lookIsTest
-			}
-			if l.MustRead {
-				k.Flags |= lookMustRead
-			}
+			k.Sector, k.Size, k.BlockID, k.Flags = l.Sector, l.Bytes, idOfLooks|uint64(l.serial), uint32(l.flagsFor(p.conn.node()))
 		}
 	}
-	switch {
+	switch ours := l.flagsFor(c.self()); {
 	case l.awaited&c.self() == 0:
-	case d.knowsUnreadable(l.Kind, l.span(), l.MustRead || nodes.Set(l.Tested)&c.self() != 0):
+	case d.knowsUnreadable(l.Kind, l.span(), ours&(lookIsTest|lookMustRead) != 0):
 		l.take(look.Copy{Node: c.cfg.NodeID, IsUnreadable: true}, nil)
 		c.mayProceed = true
 	default:
 		d.local++
 		d.watch.countLook(l.Kind, 1)
 		io := DiskIO{Vol: d.vol, Op: OpRead, Sector: l.Sector, Bytes: l.Bytes, ID: makeID(idLook, 0, l.serial, 0)}
-		io.readFor(l.Kind)
+		io.readFor(ours)
 		c.out.Disk = append(c.out.Disk, io)
 	}
 }
 
-// readFor makes io the read that a look of that kind needs.
-func (io *DiskIO) readFor(kind look.Kind) {
-	io.Buf = BufRef{Kind: BufAlloc}
-	switch kind {
+// flagsFor returns what the look asks of the disk of one node.
+func (l *looking) flagsFor(node nodes.Set) lookFlags {
+	flags := lookFlags(l.Kind)
+	if nodes.Set(l.Tested)&node != 0 {
+		flags |= lookIsTest
+	}
+	if l.MustRead {
+		flags |= lookMustRead
+	}
+	if l.AsIs {
+		flags |= lookAsIs
+	}
+	if nodes.Set(l.Learners)&node != 0 {
+		flags |= lookLearns
+	}
+	return flags
+}
+
+// readFor makes io the read that a look needs.
+func (io *DiskIO) readFor(flags lookFlags) {
+	io.Buf, io.Reading = BufRef{Kind: BufAlloc}, flags.reading()
+	switch flags.kind() {
 	case look.Sums:
 		io.Sum = look.Algorithm
-	case look.Holes:
+	case look.Holes, look.Forget:
 		io.Buf, io.Zero, io.MapOnly = BufRef{}, true, true
 	}
 }
@@ -231,25 +246,33 @@ func (c *Core) lookDiskDone(ev *Event) {
 	if l == nil {
 		panic("replication: disk I/O of a look that is gone")
 	}
-	ours := l.d.copyOf(l.Kind, l.span(), nodes.Set(l.Tested)&c.self() != 0, ev)
+	ours := l.d.copyOf(l.flagsFor(c.self()), l.span(), ev)
 	l.d.localDone()
 	l.take(ours, ev)
 	c.freeLeft(ev)
 }
 
 // copyOf turns the end of a look's read into our disk's answer.
-func (d *Device) copyOf(kind look.Kind, s look.Span, isTest bool, ev *Event) look.Copy {
+func (d *Device) copyOf(flags lookFlags, s look.Span, ev *Event) look.Copy {
+	kind := flags.kind()
 	d.watchEndOfLook(kind, ev.Errno)
 	ours := look.Copy{Node: d.c.cfg.NodeID}
 	switch {
 	case kind == look.Holes:
 		ours.IsHole = ev.Zero
+	case kind == look.Forget:
 	case d.readResult(ev.Errno) != 0:
 		ours.IsUnreadable = true
-		d.readFailed(s, isTest)
+		if ev.Errno == look.ErrnoMismatch {
+			ours.Check = look.Fails
+		}
+		d.readFailed(s, ev.Errno, flags&lookIsTest != 0)
 	default:
+		ours.Check = ev.Check
 		copy(ours.Sum[:], ev.Sum)
-		d.readSucceeded(s)
+		if flags&lookAsIs == 0 {
+			d.readSucceeded(s)
+		}
 	}
 	return ours
 }

@@ -11,25 +11,48 @@ import (
 
 // This file has the packets of a look: it answers a peer's P_LOOK, and takes the answers to ours.
 
-// The flags of a P_LOOK have the look's Kind in their lowest byte.
+// lookFlags are the flags of a P_LOOK. They have the look's Kind in their lowest byte. A release that stores no checksums
+// ignores lookAsIs and lookLearns. It is never asked to forget, because it never says that it lacks a checksum.
+type lookFlags uint32
+
 const (
 	lookKindMask = 0xff
 	lookIsTest   = 1 << 8 // The disk is given up if it cannot read the range.
 	lookMustRead = 1 << 9 // See look.Request.MustRead.
+	lookAsIs     = 1 << 10
+	lookLearns   = 1 << 11
 )
+
+func (f lookFlags) kind() look.Kind { return look.Kind(f & lookKindMask) }
+
+func (f lookFlags) reading() look.Reading {
+	switch {
+	case f.kind() == look.Forget:
+		return look.Forgetting
+	case f&lookAsIs != 0:
+		return look.AsIs
+	case f.kind() != look.Sums:
+		return look.Checked
+	case f&lookLearns != 0:
+		return look.Learning
+	}
+	return look.Examining
+}
 
 // These are the flags of a P_LOOK_REPLY. The data of a look come as a P_DATA_REPLY instead.
 const (
 	lookUnreadable = 1 << iota
 	lookHole
 	lookRefused // The disk is not good any more.
+
+	lookCheckShift = 3 // The next two bits are the look.Check of the copy.
 )
 
 // onLook begins the read for a peer's look.
 func (c *Core) onLook(_ *Connection, p *PeerDevice, ev *Event) error {
 	k := ev.Packet
-	kind := look.Kind(k.Flags & lookKindMask)
-	if kind > look.Data {
+	kind := lookFlags(k.Flags).kind()
+	if kind > look.Forget {
 		return fmt.Errorf("a look of kind %d", kind)
 	}
 	r := c.takePeerReq(p, prLook)
@@ -43,25 +66,26 @@ func (c *Core) onLook(_ *Connection, p *PeerDevice, ev *Event) error {
 	return nil
 }
 
-func (r *peerReq) lookKind() look.Kind { return look.Kind(r.flags & lookKindMask) }
+func (r *peerReq) lookKind() look.Kind { return lookFlags(r.flags).kind() }
 
 // lookRead answers a peer's look with what our disk has read.
 func (c *Core) lookRead(r *peerReq, ev *Event) {
 	d := r.p.dev
-	ours := d.copyOf(r.lookKind(), look.Span(r.span()), r.flags&lookIsTest != 0, ev)
+	ours := d.copyOf(lookFlags(r.flags), look.Span(r.span()), ev)
 	d.localDone()
 	r.buf, ev.Buf = ev.Buf, 0
+	check := uint32(ours.Check) << lookCheckShift
 	switch {
 	case d.disk != state.UpToDate:
 		c.answerLook(r, lookRefused, look.Sum{})
 	case ours.IsUnreadable:
-		c.answerLook(r, lookUnreadable, look.Sum{})
+		c.answerLook(r, lookUnreadable|check, look.Sum{})
 	case ours.IsHole:
 		c.answerLook(r, lookHole, look.Sum{})
 	case r.lookKind() == look.Data:
 		c.replyData(r)
 	default:
-		c.answerLook(r, 0, ours.Sum)
+		c.answerLook(r, check, ours.Sum)
 	}
 }
 
@@ -93,7 +117,8 @@ func (c *Core) onLookReply(n *Connection, p *PeerDevice, ev *Event) error {
 		l.end(look.Dropped)
 		return nil
 	}
-	theirs := look.Copy{Node: n.peer, IsUnreadable: flags&lookUnreadable != 0, IsHole: flags&lookHole != 0}
+	theirs := look.Copy{Node: n.peer, IsUnreadable: flags&lookUnreadable != 0, IsHole: flags&lookHole != 0,
+		Check: look.Check(flags >> lookCheckShift & 3)}
 	if !hasData {
 		copy(theirs.Sum[:], k.Digest)
 	}

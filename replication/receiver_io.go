@@ -137,7 +137,7 @@ func (c *Core) startPeerRead(r *peerReq) {
 		return
 	case r.kind == prLook:
 		d.watch.countLook(r.lookKind(), 1)
-		io.readFor(r.lookKind())
+		io.readFor(lookFlags(r.flags))
 	case !r.mapFirst:
 		io.Buf = BufRef{Kind: BufAlloc}
 	}
@@ -197,7 +197,7 @@ func (c *Core) peerReadDone(r *peerReq, ev *Event) {
 	}
 	switch {
 	case errno == 0:
-	case r.isRangeOfRunningVerify(), d.readFailed(look.Span(r.span()), false):
+	case r.isRangeOfRunningVerify(), d.readFailed(look.Span(r.span()), errno, false):
 		c.peerReadFailed(r)
 		return
 	case r.kind != prOVRead && r.kind != prOVCompare: // A verify reports the failure by a digest of zeroes.

@@ -64,6 +64,7 @@ type DeviceStatus struct {
 	MetaLayout  md.Layout   // Where the meta data are. It is valid only while a disk is attached.
 	Unreadable  []look.Span // The ranges that the disk has failed to read, and has not read since.
 	BadPlaces   int         // At how many places the disk has failed to read within a day.
+	Rotten      []look.Span // Those of Unreadable that the disk does read, but that fail a stored checksum.
 }
 
 // ConnStatus is a connection in a Status.
@@ -240,7 +241,7 @@ func (d *Device) status() DeviceStatus {
 		ALWrites: d.store.Counts().Transactions, BMWrites: d.store.Counts().BitmapPages, LowerPend: uint64(d.local), UpperPend: uint64(d.ublkRequests),
 		CurrentUUID: d.lineage.Current(), Promise: d.promise(), NoRecord: d.whyNoRecord(), Replaced: d.ledger.verdict.replaced, ExposedUUID: d.lineage.Shown(), Flags: uint32(d.store.Flags()),
 		History: d.lineage.History(), Limits: d.shownLimits(), MetaLayout: d.store.Layout(),
-		Unreadable: d.bad.Open(), BadPlaces: d.bad.Count(d.c.now)}
+		Unreadable: d.bad.Open(), BadPlaces: d.bad.Count(d.c.now), Rotten: d.bad.Rotten()}
 	s.show(d.object())
 	return s
 }

@@ -79,7 +79,7 @@ func (j *job) copies(volume uint32) mend.Volume {
 func ofAllDisks(copies mend.Volume) mend.Volume {
 	return func(ctx context.Context, r look.Request, data []byte) (look.Result, error) {
 		seen, err := copies(ctx, r, data)
-		if err == nil && seen.Outcome == look.Seen && len(seen.Copies) < seen.Disks {
+		if err == nil && seen.Outcome == look.Seen && r.Kind != look.Forget && len(seen.Copies) < seen.Disks {
 			return seen, obstacle("not every disk has all writes yet")
 		}
 		return seen, err

@@ -21,9 +21,10 @@ import (
 type Kind uint8
 
 const (
-	Sums  Kind = iota // The digest of each copy.
-	Holes             // Whether each copy is a hole. Nothing is read, and no write waits.
-	Data              // The data of one copy.
+	Sums   Kind = iota // The digest of each copy.
+	Holes              // Whether each copy is a hole. Nothing is read, and no write waits.
+	Data               // The data of one copy.
+	Forget             // The Learners forget their stored checksums of the range. Nothing is read.
 )
 
 // MostBytes returns the size of the largest range that a look of this kind takes.
@@ -33,6 +34,30 @@ func (k Kind) MostBytes() uint32 {
 	}
 	return 1 << 20
 }
+
+// Reading says how the read of a look treats the checksums that the disk stores. A shell without them ignores it.
+type Reading uint8
+
+const (
+	Checked    Reading = iota // The read fails with ErrnoMismatch if a block does not fit its checksum.
+	Examining                 // As Checked, and the shell reports a Check.
+	Learning                  // As Examining, but first each block that is not zero and has no checksum gets one.
+	AsIs                      // Nothing is checked.
+	Forgetting                // The checksums of the range become unknown, and nothing is read.
+)
+
+// ErrnoMismatch is EILSEQ. A shell ends a read with it if a block does not fit its stored checksum.
+const ErrnoMismatch = 84
+
+// Check is what the stored checksums of a disk say about its copy. The numbers are on the wire.
+type Check uint8
+
+const (
+	Unchecked Check = iota // The disk stores no checksums, or the look has not asked.
+	Lacks                  // A block that is not zero has no checksum. All others fit theirs.
+	Fits                   // Each block fits its checksum, or is zero and has none.
+	Fails                  // A block does not fit its checksum. Such a copy also counts as unreadable.
+)
 
 // Algorithm names the digest of a look to the shell. It is SHA-256, which the shell computes beside its thread.
 const Algorithm = "sha256 of a look"
@@ -58,6 +83,11 @@ type Request struct {
 	// MustRead has every disk read the range. Otherwise a disk that was slow to fail a read within the range says at once
 	// that it cannot read it, although an application may have written there since.
 	MustRead bool
+	// AsIs has the disks read without regard to their stored checksums.
+	AsIs bool
+	// Learners has a bit for each node whose disk gives a checksum to the blocks that lack one, in a look for Sums. Each
+	// disk does so before the copies are compared, so whoever asks has to follow a difference with a look to Forget.
+	Learners uint32
 	// Expected makes this a look with a replacement. It has the Copies of an earlier look at the Sums of the same range.
 	Expected []Copy
 }
@@ -66,6 +96,7 @@ type Request struct {
 type Copy struct {
 	Node         uint8
 	IsUnreadable bool
+	Check        Check
 	IsHole       bool // Only for Holes.
 	Sum          Sum  // Only for Sums.
 }

@@ -31,19 +31,35 @@ type Report struct {
 	Blocks []Block
 	Copies int // The fewest good disks that have taken part. It is 0 if the range is empty.
 	Disks  int // How many disks the volume is configured to have.
+
+	Keepers uint32 // A bit for each node whose disk has said that it stores checksums.
+	Learnt  uint64 // The bytes of the ranges in which a disk has learnt checksums.
+	Lacking uint64 // The bytes of the ranges in which a disk still lacks one.
+}
+
+// comparison is one call of Compare or Learn.
+type comparison struct {
+	Volume
+	Report
+	leastCopies int // So many copies have to agree before a disk learns. With 0 none does.
 }
 
 // Compare compares the copies of a range on all good disks, and changes no data. After an error the Report has the blocks
 // that were found until then.
 func (v Volume) Compare(ctx context.Context, r Range) (Report, error) {
-	var report Report
-	err := v.compareParts(ctx, r, look.Sums.MostBytes(), &report)
-	return report, err
+	return v.Learn(ctx, r, 0)
 }
 
-func (v Volume) compareParts(ctx context.Context, r Range, size uint32, report *Report) error {
+// Learn is Compare, but where at least leastCopies good disks agree, they also learn the checksums that they lack.
+func (v Volume) Learn(ctx context.Context, r Range, leastCopies int) (Report, error) {
+	c := comparison{Volume: v, leastCopies: leastCopies}
+	err := c.compareParts(ctx, r, look.Sums.MostBytes())
+	return c.Report, err
+}
+
+func (c *comparison) compareParts(ctx context.Context, r Range, size uint32) error {
 	for _, part := range r.parts(size) {
-		if err := v.compare(ctx, part, size, report); err != nil {
+		if err := c.compare(ctx, part, size); err != nil {
 			return err
 		}
 	}
@@ -51,33 +67,40 @@ func (v Volume) compareParts(ctx context.Context, r Range, size uint32, report *
 }
 
 // compare looks at a part that was cut to the given size.
-func (v Volume) compare(ctx context.Context, r Range, size uint32, report *Report) error {
+func (c *comparison) compare(ctx context.Context, r Range, size uint32) error {
 	request := r.request(look.Sums)
 	request.Keeps = size == unit.BlockSize
-	seen, err := v.look(ctx, request, nil)
+	seen, err := c.look(ctx, request, nil)
+	if err == nil && size >= unit.BlockSize && c.mayLearnFrom(Block{Copies: seen.Copies}) {
+		seen, err = c.learn(ctx, request, Block{Copies: seen.Copies}.withCheck(look.Lacks))
+	}
 	if err != nil {
 		return err
 	}
-	if report.Copies == 0 || len(seen.Copies) < report.Copies {
-		report.Copies, report.Disks = len(seen.Copies), seen.Disks
+	if c.Copies == 0 || len(seen.Copies) < c.Copies {
+		c.Copies, c.Disks = len(seen.Copies), seen.Disks
 	}
 	b := Block{r, seen.Copies, seen.Disks}
+	c.Keepers |= b.withCheck(look.Lacks) | b.withCheck(look.Fits) | b.withCheck(look.Fails)
 	switch {
 	case b.isSound():
+		c.countLacking(b)
 		return nil
 	case size > unit.BlockSize:
 		for size /= fanOut; size > unit.BlockSize && r.Bytes <= size; {
 			size /= fanOut
 		}
-		return v.compareParts(ctx, r, size, report)
-	case b.IsLost() && r.Bytes > seen.Block: // Each disk may have lost another sector.
-		return v.compareParts(ctx, r, seen.Block, report)
+		return c.compareParts(ctx, r, size)
+	case b.IsLost() && r.Bytes > seen.Block && len(b.Rotten()) == 0:
+		// Each disk may have lost another sector. A rotten block stays whole: the write of a sector would end its checksum.
+		return c.compareParts(ctx, r, seen.Block)
 	case seen.HasOtherPrimary && b.Differs():
-		if lasts, err := v.lasts(ctx, b); !lasts {
+		if lasts, err := c.lasts(ctx, b); !lasts {
 			return err
 		}
 	}
-	report.Blocks = append(report.Blocks, b)
+	c.countLacking(b)
+	c.Blocks = append(c.Blocks, b)
 	return nil
 }
 
@@ -107,7 +130,7 @@ func (b Block) nodes(meets func(look.Copy) bool) (nodes []uint8) {
 	return nodes
 }
 
-// Unreadable returns the nodes whose disks cannot read the block.
+// Unreadable returns the nodes whose disks cannot read the block, or have a rotten copy.
 func (b Block) Unreadable() []uint8 { return b.nodes(func(c look.Copy) bool { return c.IsUnreadable }) }
 
 // IsLost reports whether no good disk can read the block.
@@ -133,10 +156,17 @@ func (b Block) majority() (look.Copy, bool) {
 	return look.Copy{}, false
 }
 
-// Outvoted returns the nodes whose copies differ from that of a majority of all configured disks. It returns none if
-// there is no such majority.
-func (b Block) Outvoted() []uint8 {
+// elected returns the copy of a majority, or else the one for which a checksum vouches.
+func (b Block) elected() (look.Copy, bool) {
 	if winner, ok := b.majority(); ok {
+		return winner, true
+	}
+	return b.vouched()
+}
+
+// Outvoted returns the nodes whose copies a repair would overwrite (rule 2).
+func (b Block) Outvoted() []uint8 {
+	if winner, ok := b.elected(); ok {
 		return b.others(winner)
 	}
 	return nil

@@ -3,8 +3,11 @@
 // It is built on looks (package look), and remembers nothing. Several calls may run at once. These rules decide a block:
 //
 //  1. If all readable copies agree, an unreadable one is mended from them.
+//     A copy that fails its stored checksum counts as unreadable. It is called rotten.
 //  2. Among copies that differ, only a majority of all configured disks wins, or the node that an administrator names.
-//  3. A readable copy is overwritten only after it was saved, together with the winner.
+//     Where there is no majority, a copy that fits its checksum counts as one against copies that have none.
+//  3. A readable or rotten copy is overwritten only after it was saved, together with the winner.
 //  4. The winner is written only if no disk has changed since the decision. So a mend never undoes a write.
 //  5. What was written is read back. A disk that fails that read is given up, unless it is the last good one.
+//  6. A disk learns a checksum only from a block on which all good disks agree.
 package mend

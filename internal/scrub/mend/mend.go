@@ -5,25 +5,24 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/urbd/urbd/replication/look"
 )
 
 // This file chooses the winner among the copies of a block, and writes it.
 
-// Policy says which readable copies may be overwritten. The zero value mends only unreadable ones.
+// Policy says which readable copies may be overwritten. The zero value mends only unreadable and rotten ones.
 type Policy struct {
 	Repair bool   // A majority of all configured disks wins.
 	Keep   *uint8 // The copy of this node wins, if it can be read. This comes before Repair.
 	GiveUp bool   // A block that no good disk can read is written with zeroes.
 
-	// Save puts a change on stable storage before it is made. It is needed with Repair and Keep. A saved change may yet
-	// come to nothing.
+	// Save puts a change on stable storage before it is made. It is needed with Repair and Keep. Without it a rotten
+	// copy is overwritten unsaved. A saved change may yet come to nothing.
 	Save func(Change) error
 }
 
-// Change is a mend that overwrites readable copies.
+// Change is a mend that overwrites readable or rotten copies.
 type Change struct {
 	Offset uint64
 	Winner []byte
@@ -46,9 +45,14 @@ func (v Volume) Mend(ctx context.Context, b Block, p Policy) (Outcome, error) {
 	var err error
 	switch {
 	case hasWinner:
-		err = v.fetchAndSave(ctx, b, winner, data, p)
+		err = v.fetch(ctx, b.Range, winner, data)
 	case !b.IsLost() || !p.GiveUp:
 		return Left, nil
+	case len(b.Rotten()) > 0:
+		err = v.salvage(ctx, b, data)
+	}
+	if err == nil {
+		err = v.saveLosers(ctx, b, winner, data, p)
 	}
 	if err == nil {
 		err = v.replace(ctx, b, data)
@@ -75,24 +79,31 @@ func (b Block) winner(p Policy) (look.Copy, bool) {
 		}
 	}
 	if p.Repair && p.Keep == nil {
-		return b.majority()
+		return b.elected()
 	}
 	return look.Copy{}, false
 }
 
-// fetchAndSave reads the winner into data, and saves the copies that it is going to overwrite.
-func (v Volume) fetchAndSave(ctx context.Context, b Block, winner look.Copy, data []byte, p Policy) error {
-	if err := v.fetch(ctx, b.Range, winner, data); err != nil || !b.Differs() {
-		return err
-	}
+// saveLosers saves the copies that data is going to overwrite, as far as the disks give them.
+func (v Volume) saveLosers(ctx context.Context, b Block, winner look.Copy, data []byte, p Policy) error {
 	change := Change{Offset: b.Offset, Winner: data, Losers: map[uint8][]byte{}}
 	for _, c := range b.Copies {
-		if slices.Contains(b.others(winner), c.Node) {
-			change.Losers[c.Node] = make([]byte, b.Bytes)
-			if err := v.fetch(ctx, b.Range, c, change.Losers[c.Node]); err != nil {
-				return err
+		var err error
+		switch {
+		case c.Check == look.Fails && p.Save != nil:
+			if change.Losers[c.Node], err = v.ReadAsIs(ctx, b.Range, c.Node); errors.Is(err, ErrUnreadable) {
+				err = errChanged
 			}
+		case !c.IsUnreadable && c.Sum != winner.Sum:
+			change.Losers[c.Node] = make([]byte, b.Bytes)
+			err = v.fetch(ctx, b.Range, c, change.Losers[c.Node])
 		}
+		if err != nil {
+			return err
+		}
+	}
+	if len(change.Losers) == 0 {
+		return nil
 	}
 	if err := p.Save(change); err != nil {
 		return fmt.Errorf("save the block at offset %d before it is overwritten: %w", b.Offset, err)

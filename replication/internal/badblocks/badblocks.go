@@ -8,6 +8,8 @@
 //     counting for a day. A larger range does not, because the kernel fails all requests that it has merged with a bad one.
 //  3. The list has at most Budget entries.
 //  4. An open entry remembers the narrowest read of it that was slow to fail, so that a look need not repeat that read.
+//  5. All blocks of an extent that fail their checksums are one place. One misdirected write spoils hundreds of blocks
+//     of a disk that is healthy, and the checksums find each of them.
 //
 // A List lives as long as its disk is attached. The package is pure. Times are nanoseconds on the caller's clock.
 package badblocks
@@ -35,6 +37,7 @@ type entry struct {
 	failedAt int64
 	isOpen   bool
 	isBlock  bool // A read of one block at most has failed here.
+	isRotten bool // The disk has read the range, but a block has failed its checksum.
 
 	slow look.Span // The read that took long to fail here. It is empty if there was none.
 }
@@ -48,16 +51,21 @@ func (e entry) isSlow() bool { return e.isOpen && e.slow != look.Span{} }
 func (e entry) counts(now int64) bool { return e.isOpen || e.isBlock && now-e.failedAt < day }
 
 // Fail notes a read that has failed, and reports whether the place is new. A read within an open entry narrows it down.
-func (l *List) Fail(s look.Span, now int64) (isNew bool) {
+func (l *List) Fail(s look.Span, now int64) (isNew bool) { return l.add(s, false, now) }
+
+// Mismatch is Fail for a read in which a block has failed its checksum.
+func (l *List) Mismatch(s look.Span, now int64) (isNew bool) { return l.add(s, true, now) }
+
+func (l *List) add(s look.Span, isRotten bool, now int64) (isNew bool) {
 	if s.From >= s.End {
 		panic("badblocks: an empty range has failed")
 	}
 	l.entries = slices.DeleteFunc(l.entries, func(e entry) bool { return !e.counts(now) })
-	failed := entry{Span: s, failedAt: now, isOpen: true, isBlock: s.End-s.From <= unit.SectorsPerBit}
+	failed := entry{Span: s, failedAt: now, isOpen: true, isBlock: s.End-s.From <= unit.SectorsPerBit, isRotten: isRotten}
 	if i := slices.IndexFunc(l.entries, func(e entry) bool { return e.overlaps(s) }); i >= 0 {
 		e := &l.entries[i]
 		if failed.isWithin(e.Span) {
-			if e.slow == s {
+			if e.slow == s && !isRotten {
 				failed.slow = s
 			}
 			*e = failed
@@ -66,11 +74,30 @@ func (l *List) Fail(s look.Span, now int64) (isNew bool) {
 		return false
 	}
 	if len(l.entries) == Budget {
-		oldestClosed := slices.IndexFunc(l.entries, func(e entry) bool { return !e.isOpen })
-		l.entries = slices.Delete(l.entries, max(oldestClosed, 0), max(oldestClosed, 0)+1)
+		i := l.leastNeeded()
+		l.entries = slices.Delete(l.entries, i, i+1)
 	}
 	l.entries = append(l.entries, failed)
 	return true
+}
+
+// leastNeeded returns the entry that has to go from a full list. That is the oldest one whose place has a later entry, so
+// that rot in one extent does not push other places out. Otherwise it is the oldest that is closed, or the oldest of all.
+func (l *List) leastNeeded() int {
+	for i := range l.entries {
+		if l.hasLaterTwin(i, func(entry) bool { return true }) {
+			return i
+		}
+	}
+	return max(slices.IndexFunc(l.entries, func(e entry) bool { return !e.isOpen }), 0)
+}
+
+// hasLaterTwin reports whether an entry is rot, and a later one that meets a condition is rot in the same extent.
+func (l *List) hasLaterTwin(i int, meets func(entry) bool) bool {
+	e := l.entries[i]
+	return e.isRotten && slices.ContainsFunc(l.entries[i+1:], func(later entry) bool {
+		return later.isRotten && unit.ExtentOf(later.From) == unit.ExtentOf(e.From) && meets(later)
+	})
 }
 
 // FailSlowly is Fail for a read that the disk took long to fail.
@@ -107,8 +134,9 @@ func (l *List) Read(s look.Span) (hasClosed bool) {
 
 // Count returns how many places count toward the budget.
 func (l *List) Count(now int64) (n int) {
-	for _, e := range l.entries {
-		if e.counts(now) {
+	counts := func(e entry) bool { return e.counts(now) }
+	for i, e := range l.entries {
+		if counts(e) && !l.hasLaterTwin(i, counts) {
 			n++
 		}
 	}
@@ -123,6 +151,16 @@ func (l *List) Open() (open []look.Span) {
 		}
 	}
 	return open
+}
+
+// Rotten returns those of the open ranges that have failed a checksum.
+func (l *List) Rotten() (rotten []look.Span) {
+	for _, e := range l.entries {
+		if e.isOpen && e.isRotten {
+			rotten = append(rotten, e.Span)
+		}
+	}
+	return rotten
 }
 
 // HasJustFailed reports whether the range has a single block that failed a moment ago, so that a read is pointless.

@@ -83,3 +83,22 @@ func TestSlowFailureIsRememberedUntilItsRangeIsRead(t *testing.T) {
 		t.Error("the range was read, and still counts as unreadable")
 	}
 }
+
+func TestTheRotOfAnExtentIsOnePlace(t *testing.T) {
+	var l List
+	l.Fail(span(1<<30, 1<<30+8), 1)
+	for at := unit.Sector(0); at < unit.Extent(3).Sector(); at += 8 {
+		if l.Mismatch(span(at, at+8), 1); at%16 == 0 {
+			l.Read(span(at, at+8))
+		}
+	}
+	if open := l.Open(); l.Count(1) != 4 || open[0].From != 1<<30 || !slices.Equal(l.Rotten(), open[1:]) {
+		t.Errorf("%d places count, and %v are open", l.Count(1), open)
+	}
+	for e := range unit.Extent(Budget) {
+		l.Mismatch(span(e.Sector(), e.Sector()+8), 2)
+	}
+	if l.Count(2) != Budget {
+		t.Errorf("rot all over the disk counts as %d places", l.Count(2))
+	}
+}

@@ -1,0 +1,117 @@
+package mend
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/urbd/urbd/replication/look"
+	"github.com/urbd/urbd/replication/unit"
+)
+
+// This file has what the stored checksums of the disks add to a comparison and to a mend.
+
+// withCheck returns a bit for each node of whose copy the checksums say that.
+func (b Block) withCheck(check look.Check) (nodes uint32) {
+	for _, c := range b.Copies {
+		if c.Check == check {
+			nodes |= 1 << c.Node
+		}
+	}
+	return nodes
+}
+
+// Rotten returns the nodes whose copies fail their checksums.
+func (b Block) Rotten() []uint8 {
+	return b.nodes(func(c look.Copy) bool { return c.Check == look.Fails })
+}
+
+// vouched returns a copy that fits a checksum, if no differing copy does. Zeroes pass without a checksum, so they do not count.
+//
+// A checksum proves that a copy is as it was written, and not that it has the last write. So such a copy wins only in a repair.
+func (b Block) vouched() (look.Copy, bool) {
+	zeroes := sha256.Sum256(make([]byte, b.Bytes))
+	fitting := slices.DeleteFunc(slices.Clone(b.Copies), func(c look.Copy) bool { return c.Check != look.Fits || c.Sum == zeroes })
+	if len(fitting) == 0 || (Block{Copies: fitting}).Differs() {
+		return look.Copy{}, false
+	}
+	return fitting[0], true
+}
+
+// IsDecidedByChecksum reports whether Outvoted goes by a checksum, because there is no majority.
+func (b Block) IsDecidedByChecksum() bool {
+	_, hasMajority := b.majority()
+	return !hasMajority && len(b.Outvoted()) > 0
+}
+
+func (c *comparison) mayLearnFrom(b Block) bool {
+	return c.leastCopies > 0 && len(b.Copies) >= c.leastCopies && b.isSound() && b.withCheck(look.Lacks) != 0
+}
+
+// learn repeats a look in which all copies were equal, and has some disks learn from what they read. Unless the copies are
+// seen to be equal again, those disks forget the range. After a difference the caller narrows the range down, so that its
+// sound parts are learnt again.
+func (c *comparison) learn(ctx context.Context, request look.Request, learners uint32) (look.Result, error) {
+	request.Learners = learners
+	seen, err := c.look(ctx, request, nil)
+	b := Block{Copies: seen.Copies}
+	if err == nil && b.isSound() && len(b.Copies) >= c.leastCopies {
+		c.Learnt += uint64(request.Bytes)
+		return seen, nil
+	}
+	for i, answer := range seen.Copies {
+		if answer.IsUnreadable { // That disk has learnt nothing, and a checksum that it has failed must stay.
+			learners &^= 1 << answer.Node
+		} else if learners&(1<<answer.Node) != 0 {
+			seen.Copies[i].Check = look.Lacks
+		}
+	}
+	if learners == 0 {
+		return seen, err
+	}
+	_, forgetErr := c.look(ctx, look.Request{Kind: look.Forget, Sector: request.Sector, Bytes: request.Bytes, Learners: learners}, nil)
+	return seen, cmp.Or(err, forgetErr)
+}
+
+func (c *comparison) countLacking(b Block) {
+	if b.withCheck(look.Lacks) != 0 {
+		c.Lacking += uint64(b.Bytes)
+	}
+}
+
+// ErrUnreadable says that a disk cannot read a range at all.
+var ErrUnreadable = errors.New("the disk cannot read the range")
+
+// ReadAsIs returns what the good disk of a node has in a range of up to 1 MiB, whether or not that fits its checksums.
+func (v Volume) ReadAsIs(ctx context.Context, r Range, node uint8) ([]byte, error) {
+	request, data := r.request(look.Data), make([]byte, r.Bytes)
+	request.From, request.AsIs = node, true
+	seen, err := v.look(ctx, request, data)
+	if err == nil && seen.Copies[0].IsUnreadable {
+		err = fmt.Errorf("read %d bytes at offset %d: %w", r.Bytes, r.Offset, ErrUnreadable)
+	}
+	return data, err
+}
+
+// salvage fills data with the sectors of a lost block that can still be read from a copy which is not rotten.
+func (v Volume) salvage(ctx context.Context, b Block, data []byte) error {
+	for _, c := range b.Copies {
+		if c.Check == look.Fails {
+			continue
+		}
+		for _, part := range b.parts(unit.SectorSize) {
+			switch sector, err := v.ReadAsIs(ctx, part, c.Node); {
+			case err == nil:
+				copy(data[part.Offset-b.Offset:], sector)
+			case errors.Is(err, ErrOutOfRange): // The volume's sectors have the size of the block.
+				return nil
+			case !errors.Is(err, ErrUnreadable):
+				return err
+			}
+		}
+	}
+	return nil
+}
