@@ -109,7 +109,7 @@ func (d *daemon) serve(ctx context.Context, from *predecessor) (*successor, erro
 		return nil, errors.Join(err, n.Close())
 	}
 	defer lock.Close()
-	ctx, stop := context.WithCancel(ctx)
+	ctx, stop := outlastPrimaries(ctx, n.Snapshot, d.log)
 	defer stop()
 	door, err := openDoor(d, stop, n)
 	if err != nil {
