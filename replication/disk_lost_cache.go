@@ -64,6 +64,14 @@ func (d *Device) flushResult(errno int32) int32 {
 	return cmp.Or(errno, errIO)
 }
 
+// shellsFlushFailed follows a failed flush that was not ours. The disk may have lost writes of ours with it.
+func (d *Device) shellsFlushFailed() {
+	if d != nil {
+		d.flushResult(errIO)
+		d.ioError(true)
+	}
+}
+
 // readResult takes the errno of a read of our disk, and returns the errno that counts. A read that ends after a failed
 // flush may have found the data from before the lost writes (rule 36).
 func (d *Device) readResult(errno int32) int32 {

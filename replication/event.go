@@ -27,6 +27,7 @@ const (
 	EvHandlerDone             // ID, Errno (the exit code). A Handler has ended.
 	EvDiskProgress            // Vol. The disk has done a part of an operation that has been under way for a while.
 	EvSlowReadError           // Vol, Sector, Bytes. The disk took SlowError or longer to fail a read, perhaps before its last attach.
+	EvFlushFailed             // Vol. The disk has failed a flush that the shell has asked for itself.
 )
 
 // SlowError is the time in ns from which a failed read counts as slow. Drives retry a bad sector for 7 seconds and more.

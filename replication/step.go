@@ -43,6 +43,8 @@ func (c *Core) Step(ev *Event) {
 		c.onDiskProgress(ev)
 	case EvSlowReadError:
 		c.onSlowReadError(ev)
+	case EvFlushFailed:
+		c.device(ev.Vol).shellsFlushFailed()
 	case EvPacket:
 		c.onPacket(ev)
 	case EvSent:

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
+
+	"github.com/urbd/urbd/internal/proc/memory"
 )
 
 // What is set here is no flag: a successor of an older version would refuse one that it
@@ -34,6 +36,12 @@ func usermodeHelper(self string, log zerolog.Logger) string {
 
 func maxResyncs(log zerolog.Logger) int {
 	return envNumber(log, "URBD_MAX_PARALLEL_RESYNCS", 0, math.MaxInt32, "a number, 0 for no limit")
+}
+
+// sumCache returns the memory for stored checksums, in bytes.
+func sumCache(log zerolog.Logger) int64 {
+	usual := int(min(memory.Total(os.DirFS("/"))/64>>20, math.MaxInt32))
+	return int64(envNumber(log, "URBD_CHECKSUM_CACHE_MIB", usual, math.MaxInt32, "a number of MiB")) << 20
 }
 
 // pollers says how many threads may poll on so many CPUs, and for how long.

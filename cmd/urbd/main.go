@@ -64,6 +64,9 @@ Environment:
   URBD_PAIR_LEVEL=101 on both nodes: a plain pair speaks DRBD 8.4's protocol
   URBD_MAX_PARALLEL_RESYNCS=N
                       no more than N volumes synchronise at once
+  URBD_CHECKSUM_CACHE_MIB=N
+                      so many MiB keep the checksums of N GiB at hand
+                      (1/64 of the memory)
   URBD_POLL_US=N      a busy resource polls for up to N microseconds before it
                       sleeps, on a CPU that nobody else needs (250; 0: never)
   URBD_USERMODE_HELPER=disabled|PATH

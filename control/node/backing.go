@@ -224,6 +224,9 @@ func (r *resource) detach(ctx context.Context, v *volume, p genl.DetachParms) co
 	if r.barComeback(v, true) != nil {
 		r.commitChange()
 	}
+	if !p.Force {
+		r.settleSums(ctx)
+	}
 	// The volume is marked as a client before its disk goes, so that no event reports the disk as faulty.
 	becomesClient := p.IntentionalDiskless && r.setClient(v, true)
 	res := r.command(ctx, &replication.Command{Kind: replication.CmdDetach, Vol: int(v.number), Force: p.Force, Client: p.IntentionalDiskless})

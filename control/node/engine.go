@@ -74,7 +74,7 @@ func (r *resource) startEngine() error {
 	e, err := engine.Start(engine.Config{
 		Name: r.name(), Core: core, Peers: r.peers(), Handlers: (*handlers)(r), Notebook: notebook,
 		Tracer: r.onTransitions, Reported: r.onStatesReported, Died: r.onEngineDied, Refused: r.onRefusedRequest, Digest: bind.Digest, Resize: r.onPeerResize, Knock: r.onKnock,
-		StoreVote: r.storeVote, DiskError: r.onDiskError, Note: r.onNote,
+		StoreVote: r.storeVote, DiskError: r.onDiskError, Mismatch: r.onMismatch, SumCache: r.n.sumCache, Note: r.onNote,
 	})
 	if err != nil {
 		return errors.Join(err, notebook.Close())
@@ -192,6 +192,12 @@ func (r *resource) onEngineDied(err error) {
 func (r *resource) onDiskError(vol uint16, meta bool, err error) {
 	r.log.Warn().EmbedObject(logbook.Finding.About(logbook.DiskError).Then("Look for the disk's errors with dmesg, and replace it if it has any.")).
 		Uint16("volume", vol).Bool("meta_data", meta).Err(err).Msg("the lower disk has failed a request")
+}
+
+// onMismatch logs a block that has failed its checksum. The core takes it for a bad sector, which is mended.
+func (r *resource) onMismatch(vol uint16, off uint64) {
+	r.log.Warn().EmbedObject(logbook.Shown).Uint16("volume", vol).Uint64("offset", off).
+		Msg("a block of the lower disk does not fit its checksum, and is not served")
 }
 
 // onRefusedRequest logs a request that was failed with EIO because it had crashed two engines.

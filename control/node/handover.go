@@ -35,6 +35,11 @@ func (n *Node) Prepare(ctx context.Context) error {
 // its note, out of the pause. What the notes need is written now, while I/O still goes on.
 func (n *Node) ExpectSuccessor() {
 	n.hasSuccessor.Store(true)
+	var settling sync.WaitGroup
+	defer settling.Wait()
+	for _, r := range n.resourceList() {
+		settling.Go(func() { r.settleSums(r.life) })
+	}
 	if n.knownDisks == nil {
 		return
 	}
@@ -50,6 +55,18 @@ func (n *Node) ExpectSuccessor() {
 	select {
 	case <-noted:
 	case <-time.After(statusPatience): // The folder of the notes may hang, and an upgrade works without them.
+	}
+}
+
+// sumsPatience is how long a detach or an upgrade waits for settleSums. The engine does the rest when it lets a disk go.
+const sumsPatience = 5 * time.Second
+
+// settleSums has the stored checksums written while I/O still goes on.
+func (r *resource) settleSums(ctx context.Context) {
+	if e := r.currentEngine(); e != nil {
+		ctx, cancel := context.WithTimeout(ctx, sumsPatience)
+		defer cancel()
+		_ = e.SettleSums(ctx) // Only the pause is longer after an error.
 	}
 }
 

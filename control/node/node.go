@@ -24,6 +24,7 @@ import (
 	"github.com/urbd/urbd/internal/health/logbook"
 	"github.com/urbd/urbd/internal/ondisk/knowndisks"
 	"github.com/urbd/urbd/internal/proc/umh"
+	"github.com/urbd/urbd/replication/engine"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/transport/tcp"
 	"github.com/urbd/urbd/ublk"
@@ -56,6 +57,9 @@ type Config struct {
 	// MaxResyncs is how many volumes may synchronise at once; 0 means all.
 	MaxResyncs int
 
+	// SumCache is how many bytes of stored checksums may be in memory.
+	SumCache int64
+
 	// Crashed says that the previous daemon crashed by itself, and was not stopped or killed. A request
 	// that its engines were working on may be the cause.
 	Crashed bool
@@ -84,6 +88,7 @@ type Node struct {
 	publisher    publisher
 	openWatcher  openWatcher
 	syncOrder    *syncorder.Order
+	sumCache     *engine.SumCache
 	knownDisks   *knowndisks.Book // It is nil if Config.VarLib is empty.
 	certificates certs.Cache
 	namespaces   netns.Table
@@ -127,6 +132,7 @@ func New(cfg Config) (*Node, error) {
 	n.namespaces.OnRefusal = func(err error) {
 		cfg.Log.Warn().EmbedObject(markOfDamage(err)).Err(err).Msg("the network namespaces of the paths are not known")
 	}
+	n.sumCache = engine.NewSumCache(cfg.SumCache)
 	n.syncOrder = syncorder.Start(syncorder.Config{RunDir: cfg.RunDir, MaxResyncs: cfg.MaxResyncs, Log: cfg.Log, Tell: n.orderResync})
 	if cfg.VarLib != "" {
 		n.knownDisks = knowndisks.Open(cfg.VarLib)

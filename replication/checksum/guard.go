@@ -96,7 +96,7 @@ func (g *Guard) Stop(then func()) {
 
 // Stats returns the present figures.
 func (g *Guard) Stats() Stats {
-	return Stats{Bytes: g.plan.Start, Surveyed: min(g.surveyed*RegionBytes, g.plan.Start), Known: uint64(max(g.known, 0)),
+	return Stats{Seal: g.plan.Seal, Bytes: g.plan.Start, Surveyed: min(g.surveyed*RegionBytes, g.plan.Start), Known: uint64(max(g.known, 0)),
 		Mismatches: g.mismatches, CachedBytes: uint64(g.held) * BlockBytes, OpenRegions: len(g.open)}
 }
 

@@ -129,6 +129,7 @@ type Memory interface {
 
 // Stats say how far a disk is protected.
 type Stats struct {
+	Seal        uint64
 	Bytes       uint64 // The size of the data that can have sums.
 	Surveyed    uint64 // Known counts the blocks below this byte.
 	Known       uint64 // How many blocks have a sum.

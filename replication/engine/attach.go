@@ -6,8 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/urbd/urbd/ublk/uring"
 	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/ublk/uring"
 )
 
 // This file gives a volume its block device and its backing device, and takes them away again.
@@ -101,12 +102,13 @@ func (e *Engine) DetachDisk(ctx context.Context, vol uint16) error {
 
 func (v *volume) takeOff(reply chan<- error) {
 	v.loseTrack("was detached")
+	v.closeRegions()
 	lost, is := v.disk.(*lostDisk)
 	switch {
 	case v.disk == nil:
 		reply <- nil
 	case v.disk.InFlight() == 0:
-		err := v.disk.Close()
+		err := errors.Join(v.endSums(), v.disk.Close())
 		v.disk = nil
 		reply <- err
 	case is:

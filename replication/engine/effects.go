@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/checksum"
 	"github.com/urbd/urbd/replication/look"
 )
 
@@ -76,7 +77,7 @@ func (e *Engine) memory(r replication.BufRef, n uint32) []byte {
 
 func (e *Engine) startMeta(m *replication.MetaIO) {
 	v := e.attached(m.Vol)
-	id := e.ios.get(io{id: m.ID, vol: v, meta: true, begun: e.now})
+	id := e.ios.get(io{id: m.ID, vol: v, meta: true, flushes: m.Durable || m.Mem == nil, begun: e.now})
 	e.watchForStranded()
 	if m.Durable && m.NoFlush {
 		v.disk.WriteMetaFUA(id, m.Off, m.Mem)
@@ -114,7 +115,8 @@ func (e *Engine) startAlloc(d *replication.DiskIO) bool {
 // submit hands d to its disk; buf is the buffer that was taken for it.
 func (e *Engine) submit(d *replication.DiskIO, mem []byte, buf uint32) {
 	v := e.attached(d.Vol)
-	id := e.ios.get(io{id: d.ID, vol: v, buf: replication.BufID(buf), sum: d.Sum, zero: d.Zero, findsHole: d.MapOnly, bytes: d.Bytes, begun: e.now})
+	id := e.ios.get(io{id: d.ID, vol: v, buf: replication.BufID(buf), sum: d.Sum, zero: d.Zero, findsHole: d.MapOnly,
+		flushes: d.Op == replication.OpFlush, bytes: d.Bytes, begun: e.now})
 	e.watchForStranded()
 	if e.views == nil || !changesData(d.Op) || !e.views.holds(id, v, d, mem) {
 		v.issue(id, d, mem)
@@ -125,33 +127,65 @@ func changesData(op replication.Op) bool {
 	return op != replication.OpRead && op != replication.OpFlush
 }
 
-// issue gives an operation to the disk.
+// issue gives an operation of the core to the disk.
 func (v *volume) issue(id uint64, d *replication.DiskIO, mem []byte) {
-	off, n := uint64(d.Sector)<<9, uint64(d.Bytes)
+	r := checksum.Request{ID: id, Kind: kindOf(d), FUA: d.FUA, MayUnmap: d.MayUnmap, Off: d.Sector.Bytes(), Bytes: d.Bytes, Mem: mem}
 	if v.changes != nil && changesData(d.Op) {
-		v.changes.Add(int64(off), int64(n))
+		v.changes.Add(int64(r.Off), int64(r.Bytes))
 	}
+	v.guarded(&r)
+}
+
+func kindOf(d *replication.DiskIO) checksum.Kind {
 	switch d.Op {
 	case replication.OpRead:
 		if d.MapOnly {
-			v.findHole(id, off, n)
-			return
+			return checksum.FindHole
 		}
-		v.disk.Read(id, off, mem)
+		return checksum.Read
 	case replication.OpWrite:
-		v.disk.Write(id, off, mem, d.FUA)
+		return checksum.Write
 	case replication.OpFlush:
-		v.disk.Flush(id)
+		return checksum.Flush
 	case replication.OpDiscard:
 		if d.Clear {
-			v.clear(id, off, n, d.MayUnmap)
-			return
+			return checksum.Clear
 		}
-		v.disk.Discard(id, off, n, d.FUA)
+		return checksum.Discard
 	case replication.OpWriteZeroes:
-		v.disk.WriteZeroes(id, off, n, d.MayUnmap, d.FUA)
+		return checksum.WriteZeroes
+	}
+	panic(fmt.Sprintf("engine: disk operation %d", d.Op))
+}
+
+// guarded gives an operation to the disk, by way of its sums if it has any.
+func (v *volume) guarded(r *checksum.Request) {
+	if v.sums != nil && r.Kind != checksum.Flush {
+		v.sums.start(r)
+	} else {
+		v.perform(r.ID, r)
+	}
+}
+
+// perform gives an operation to the disk as it is.
+func (v *volume) perform(id uint64, r *checksum.Request) {
+	switch n := uint64(r.Bytes); r.Kind {
+	case checksum.Read, checksum.Examine, checksum.Learn:
+		v.disk.Read(id, r.Off, r.Mem)
+	case checksum.FindHole:
+		v.findHole(id, r.Off, n)
+	case checksum.Write:
+		v.disk.Write(id, r.Off, r.Mem, r.FUA)
+	case checksum.Flush:
+		v.disk.Flush(id)
+	case checksum.Discard:
+		v.disk.Discard(id, r.Off, n, r.FUA)
+	case checksum.Clear:
+		v.clear(id, r.Off, n, r.MayUnmap)
+	case checksum.WriteZeroes:
+		v.disk.WriteZeroes(id, r.Off, n, r.MayUnmap, r.FUA)
 	default:
-		panic(fmt.Sprintf("engine: disk operation %d", d.Op))
+		panic(fmt.Sprintf("engine: a disk cannot do a request of kind %d", r.Kind))
 	}
 }
 

@@ -56,9 +56,14 @@ type Config struct {
 	// failed. Further failures with the same error are not reported until the next attach. It may be nil.
 	DiskError func(vol uint16, meta bool, err error)
 
+	// Mismatch is called in a goroutine when the block at the byte off has failed its sum, at most once a second for each
+	// disk. It may be nil.
+	Mismatch func(vol uint16, off uint64)
+
 	// Note is called on the engine's thread with what a peer has given to SendNote. It must not block, and may be nil.
 	Note func(from uint8, note []byte)
 
+	SumCache   *SumCache     // The default is one of 64 MiB for this engine alone.
 	Notebook   *Notebook     // If nil, no notebook is kept.
 	Now        func() int64  // A clock in ns that never goes back, and runs during a suspend. The default is the system's.
 	MaxBuffers uint32        // The payload memory, in pages of 4 KiB. The default is 2048.
@@ -133,6 +138,9 @@ func Start(cfg Config) (*Engine, error) {
 	}
 	if cfg.MaxBuffers == 0 {
 		cfg.MaxBuffers = 2048
+	}
+	if cfg.SumCache == nil {
+		cfg.SumCache = NewSumCache(64 << 20)
 	}
 	if cfg.Reserves == 0 {
 		cfg.Reserves = 1

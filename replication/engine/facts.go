@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/checksum"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
@@ -34,7 +35,8 @@ type ExaminedVolume struct {
 	RequestWaits time.Duration // The age of the oldest request of an application that has no answer.
 	DiskWaits    time.Duration // The age of the oldest operation that the disk has not finished.
 	SlowDisk     Slowness
-	ConfirmedAgo time.Duration // The age of ConfirmedAt, by a clock that was read after Examine was called.
+	ConfirmedAgo time.Duration   // The age of ConfirmedAt, by a clock that was read after Examine was called.
+	Sums         *checksum.Stats // It is nil if the disk keeps none.
 }
 
 // Said is what a peer said of itself last. The core forgets it when it refuses the connection,
@@ -71,7 +73,7 @@ func (e *Engine) Examine(ctx context.Context) (*Examination, error) {
 			for _, v := range e.vols {
 				if int(v.vol) == f.Vol {
 					x.Volumes = append(x.Volumes, ExaminedVolume{f, v.requestWaits(), v.diskWaits(), v.times.disk.lately(e.now),
-						time.Duration(e.cfg.Now() - f.ConfirmedAt)})
+						time.Duration(e.cfg.Now() - f.ConfirmedAt), v.sumStats()})
 				}
 			}
 		}

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"errors"
 	"slices"
 	"time"
 
@@ -58,6 +59,15 @@ type lostDisk struct {
 	Disk
 	v     *volume
 	ended chan error // Made when the disk is taken off its volume with I/O in flight.
+	sums  *uring.Mem // The memory of its sums, or nil.
+}
+
+// Close implements Disk.
+func (l *lostDisk) Close() error {
+	if l.sums == nil {
+		return l.Disk.Close()
+	}
+	return errors.Join(l.Disk.Close(), l.sums.Close())
 }
 
 // Hanging is the error of a DetachDisk that took a disk off its volume while the kernel still had I/O for
@@ -150,6 +160,9 @@ func (e *Engine) setDiskLimits(cmd *replication.Command) {
 			v.hang.timeout = int64(cmd.Disk.DiskTimeout) * 1e8
 		case cmd.Kind == replication.CmdDetach && cmd.Force:
 			v.hang.awaited = forcedPatience
+			if v.sums != nil {
+				v.sums.isClosed = true // The disk may hang, and would then stay open for the sake of its sums.
+			}
 		case cmd.Kind == replication.CmdDetach:
 			v.hang.awaited = letGoPatience
 		}
@@ -230,6 +243,7 @@ func (v *volume) giveUp() {
 	lost := &lostDisk{Disk: v.disk, v: v}
 	v.disk = lost
 	v.loseTrack("hangs, and was given up")
+	v.dropSums(lost)
 	e.views.dropWrites(v)
 	d.GiveUp(func(id uint64, mem []byte) {
 		if e.views.isReading(id) {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/checksum"
 )
 
 // This file keeps track of the disk operations that are in flight or wait for a buffer.
@@ -18,12 +19,16 @@ type io struct {
 	zero      bool   // The core wants to know whether the data are all zeroes.
 	sum       string // The algorithm with which the core wants the data digested.
 	findsHole bool   // The operation only asks for a hole, and an errno means that there is none.
+	flushes   bool   // Its failure may mean that the cache of the disk is lost.
+	lacksSums bool   // What the Guard has said of a read that asked.
 	bytes     uint32
-	begun     int64     // When the operation was submitted.
-	seen      int64     // When a check for hanging disks first found it in flight, or 0.
-	lost      *lostDisk // The disk with which it was given up.
-	hung      uint32    // The payload buffer that it still refers to after it was given up.
-	next      uint32    // The next entry of the free list, as its index plus 1.
+	sums      *storedSums  // Their Guard has the operation, or has issued it.
+	part      *checksum.IO // What the Guard waits for, while the disk has it.
+	begun     int64        // When the operation was submitted.
+	seen      int64        // When a check for hanging disks first found it in flight, or 0.
+	lost      *lostDisk    // The disk with which it was given up.
+	hung      uint32       // The payload buffer that it still refers to after it was given up.
+	next      uint32       // The next entry of the free list, as its index plus 1.
 }
 
 // ios is the table of the operations of all disks. It grows to the largest number that were ever in flight.

@@ -22,6 +22,7 @@ func (e *Engine) turn() {
 	if e.views != nil {
 		e.views.step()
 	}
+	e.tickSums()
 	e.tick()
 	e.settle()
 	e.refresh()
@@ -84,7 +85,7 @@ func (e *Engine) timeout() time.Duration {
 		next = s.checkAt
 	}
 	for _, v := range e.vols {
-		for _, at := range [...]int64{v.giveBackAt(), v.hangAt()} {
+		for _, at := range [...]int64{v.giveBackAt(), v.hangAt(), v.sumsAt()} {
 			if at != 0 && (next == 0 || at < next) {
 				next = at
 			}

@@ -31,6 +31,7 @@ func (v *volume) DiskProgress(id uint64) {
 func (v *volume) ReadFailed(id uint64, off, n uint64) {
 	s := look.Span{From: unit.SectorsOf(off), End: unit.SectorsOf(off + n)}
 	switch x := &v.e.ios.all[id]; {
+	case x.meta: // The read was for sums.
 	case x.lost != nil:
 		v.keepError(s)
 	case v.e.now-x.begun >= replication.SlowError:

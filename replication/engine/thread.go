@@ -109,6 +109,12 @@ func (e *Engine) run() (err error) {
 	for !e.finished() {
 		e.turn()
 	}
+	for _, v := range e.vols {
+		v.closeRegions()
+	}
+	for !e.finished() {
+		e.turn()
+	}
 	if n := e.cfg.Notebook; n != nil {
 		n.clearLive()
 	}
@@ -154,6 +160,7 @@ func (e *Engine) release() error {
 		if v.queue != nil {
 			errs = append(errs, guard(v.queue.Close))
 		}
+		errs = append(errs, guard(v.endSums))
 	}
 	for _, c := range e.peers {
 		errs = append(errs, guard(c.release))

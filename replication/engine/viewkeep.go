@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/checksum"
 	"github.com/urbd/urbd/replication/state"
 )
 
@@ -161,7 +162,7 @@ func (s *views) read(view *View, index int, from, end int64) bool {
 	s.reads[id] = &oldRead{OldBlocks: OldBlocks{Volume: index, Offset: from, Data: mem, buf: buf}, view: view}
 	view.reading++
 	s.e.watchForStranded()
-	x.v.disk.Read(id, uint64(from), mem)
+	x.v.guarded(&checksum.Request{ID: id, Kind: checksum.Read, Off: uint64(from), Bytes: uint32(len(mem)), Mem: mem})
 	return true
 }
 

@@ -5,6 +5,7 @@ import (
 	"syscall"
 
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/checksum"
 	"github.com/urbd/urbd/replication/engine/grains"
 	"github.com/urbd/urbd/replication/look"
 )
@@ -17,6 +18,7 @@ type volume struct {
 	vol   uint16
 	queue Queue
 	disk  Disk
+	sums  *storedSums // It is nil if the disk keeps none.
 
 	queueErr error // The error with which the last queue ended.
 	owned    int   // How many requests are not answered yet.
@@ -121,6 +123,10 @@ func (v *volume) Drained(err error) {
 // DiskDone implements DiskEvents.
 func (v *volume) DiskDone(id uint64, errno int32) {
 	e := v.e
+	if s := e.ios.all[id].sums; s != nil {
+		s.partDone(id, errno)
+		return
+	}
 	x := e.ios.put(id)
 	if e.views != nil {
 		e.views.ended(id, &x, errno)
@@ -136,7 +142,13 @@ func (v *volume) DiskDone(id uint64, errno int32) {
 	}
 	if x.lost != nil {
 		x.lost.closeIfIdle()
-	} else if v.idle != nil && v.disk.InFlight() == 0 {
+	} else {
+		v.wakeIfIdle()
+	}
+}
+
+func (v *volume) wakeIfIdle() {
+	if v.idle != nil && v.disk.InFlight() == 0 {
 		v.wake()
 	}
 }
@@ -156,7 +168,7 @@ func (v *volume) tell(x *io, errno int32) {
 	if x.meta {
 		kind = replication.EvMetaDone
 	}
-	if errno != 0 && !x.findsHole {
+	if errno != 0 && errno != checksum.ErrnoMismatch && !x.findsHole {
 		v.noteError(x, errno)
 	}
 	if e.now-x.begun >= slowAfter && !x.findsHole {
@@ -177,6 +189,9 @@ func (v *volume) tell(x *io, errno int32) {
 // noteError follows an operation that the disk has failed.
 func (v *volume) noteError(x *io, errno int32) {
 	v.loseTrack("has failed a request") // Its cache may have dropped earlier writes.
+	if x.flushes && v.sums != nil {
+		v.sums.guard.CacheLost()
+	}
 	if errno != v.reported && v.e.cfg.DiskError != nil {
 		v.reported = errno
 		go v.e.cfg.DiskError(v.vol, x.meta, syscall.Errno(errno))

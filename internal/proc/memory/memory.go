@@ -13,23 +13,42 @@ import (
 // Available returns the bytes that the machine and the control groups of this process leave it,
 // caches and swap counted as free. What can't be read below root is no limit.
 func Available(root fs.FS) int64 {
-	read := func(name string) string {
-		text, _ := fs.ReadFile(root, name)
-		return string(text)
-	}
-	left, info := int64(math.MaxInt64), read("proc/meminfo")
+	left, info := int64(math.MaxInt64), read(root, "proc/meminfo")
 	if strings.Contains(info, "MemAvailable:") {
-		arc := read("proc/spl/kstat/zfs/arcstats") // a cache that the kernel counts as used
+		arc := read(root, "proc/spl/kstat/zfs/arcstats") // a cache that the kernel counts as used
 		left = (figure(info, "MemAvailable:")+figure(info, "SwapFree:"))<<10 + max(figure(arc, "size")-figure(arc, "c_min"), 0)
 	}
-	_, group, _ := strings.Cut(read("proc/self/cgroup"), "0::")
-	const groups = "sys/fs/cgroup"
-	for dir := path.Join(groups, strings.TrimSpace(group)); strings.HasPrefix(dir, groups); dir = path.Dir(dir) {
-		if limit, err := strconv.ParseInt(strings.TrimSpace(read(dir+"/memory.max")), 10, 64); err == nil {
-			left = min(left, limit-figure(read(dir+"/memory.stat"), "anon"))
-		}
+	for dir, limit := range groupLimits(root) {
+		left = min(left, limit-figure(read(root, dir+"/memory.stat"), "anon"))
 	}
 	return max(left, 0)
+}
+
+// Total returns the memory of the machine in bytes, or the limit of this process's control groups if that is lower.
+func Total(root fs.FS) int64 {
+	total := figure(read(root, "proc/meminfo"), "MemTotal:") << 10
+	for _, limit := range groupLimits(root) {
+		total = min(total, limit)
+	}
+	return total
+}
+
+// groupLimits returns the limits of this process's control groups, by their folders.
+func groupLimits(root fs.FS) map[string]int64 {
+	limits := map[string]int64{}
+	_, group, _ := strings.Cut(read(root, "proc/self/cgroup"), "0::")
+	const groups = "sys/fs/cgroup"
+	for dir := path.Join(groups, strings.TrimSpace(group)); strings.HasPrefix(dir, groups); dir = path.Dir(dir) {
+		if limit, err := strconv.ParseInt(strings.TrimSpace(read(root, dir+"/memory.max")), 10, 64); err == nil {
+			limits[dir] = limit
+		}
+	}
+	return limits
+}
+
+func read(root fs.FS, name string) string {
+	text, _ := fs.ReadFile(root, name)
+	return string(text)
 }
 
 // figure returns the last number in the line of a name, or 0.

@@ -1,0 +1,286 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/checksum"
+)
+
+// This file puts a checksum.Guard between a volume and its disk. An operation keeps its entry in ios while the Guard has it.
+
+const (
+	// asked is in the ID of a request that has no entry in ios, because the core knows nothing of it.
+	asked = 1 << 63
+
+	mismatchToldEvery = int64(time.Second)
+)
+
+// ErrNoSums says that a volume has no disk that keeps sums.
+var ErrNoSums = errors.New("the volume has no disk with checksums")
+
+// storedSums is the Host of a disk's Guard.
+type storedSums struct {
+	v      *volume
+	guard  *checksum.Guard
+	memory *sumMemory
+
+	askers    map[uint64]func(checksum.Result)
+	lastAsked uint64
+	stopped   []chan<- error
+	toldAt    int64 // When Config.Mismatch was last called.
+	isClosed  bool  // The disk is being let go, and the Guard has had its last chance to close regions.
+}
+
+// StartSums has all I/O of a volume's disk keep and check sums from now on. The stable superblock has the plan's seal before
+// any data are written.
+func (e *Engine) StartSums(ctx context.Context, vol uint16, p checksum.Plan) error {
+	return e.runOnThread(ctx, func() error {
+		v := e.anyVolume(vol)
+		if v.disk == nil || v.lost() || v.sums != nil {
+			return fmt.Errorf("volume %d has no disk, or one that keeps checksums already", vol)
+		}
+		memory, err := e.cfg.SumCache.open(p.Area, &e.now, !e.cfg.Unlocked)
+		if err != nil {
+			return err
+		}
+		v.sums = &storedSums{v: v, memory: memory, askers: map[uint64]func(checksum.Result){}}
+		v.sums.guard = checksum.New(p, v.sums, memory)
+		return nil
+	})
+}
+
+// StopSums ends the sums of a volume's disk, if it has any. Their seal has left the stable superblock. The area of the sums
+// is free when StopSums returns without an error.
+func (e *Engine) StopSums(ctx context.Context, vol uint16) error {
+	err, failed := call(ctx, e, func(reply chan<- error) {
+		v := e.anyVolume(vol)
+		s := v.sums
+		if s == nil {
+			reply <- nil
+			return
+		}
+		s.stopped = append(s.stopped, reply)
+		s.guard.Stop(func() {
+			if v.sums == s {
+				v.sums = nil
+				s.end(s.memory.arena.Close())
+			}
+		})
+	})
+	return errors.Join(err, failed)
+}
+
+// SettleSums writes the sums of all disks while I/O goes on, so that little is left to do when a disk is let go.
+func (e *Engine) SettleSums(ctx context.Context) error {
+	settled, err := call(ctx, e, func(reply chan<- []chan struct{}) {
+		var all []chan struct{}
+		for _, v := range e.vols {
+			if s := v.sums; s != nil {
+				done := make(chan struct{})
+				all = append(all, done)
+				s.settle(done)
+			}
+		}
+		reply <- all
+	})
+	for _, done := range settled {
+		select {
+		case <-done:
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-e.dead:
+			return ErrStopped
+		}
+	}
+	return err
+}
+
+// settle closes done when the Guard has settled, or is gone.
+func (s *storedSums) settle(done chan struct{}) {
+	id := s.await(func(checksum.Result) { close(done) })
+	s.guard.Settle(func() { s.Finish(id, checksum.Result{}) })
+}
+
+// AskSums carries out a request of a kind that needs no operation on data.
+func (e *Engine) AskSums(ctx context.Context, vol uint16, r checksum.Request) (checksum.Result, error) {
+	callers := r.Mem
+	r.Mem = make([]byte, len(callers)) // The caller may have gone when the answer comes.
+	type answer struct {
+		checksum.Result
+		err error
+	}
+	a, err := call(ctx, e, func(reply chan<- answer) {
+		if err := e.anyVolume(vol).askSums(r, func(r checksum.Result) { reply <- answer{Result: r} }); err != nil {
+			reply <- answer{err: err}
+		}
+	})
+	if err = errors.Join(err, a.err); err == nil {
+		copy(callers, r.Mem)
+	}
+	return a.Result, err
+}
+
+// askSums is AskSums on the engine's thread. Unless it returns an error it calls then, perhaps at once.
+func (v *volume) askSums(r checksum.Request, then func(checksum.Result)) error {
+	s := v.sums
+	if s == nil {
+		return ErrNoSums
+	}
+	if size := s.guard.Stats().Bytes; r.Off >= size || r.Off+uint64(r.Bytes) > size {
+		return fmt.Errorf("the checksums of volume %d end at byte %d", v.vol, size)
+	}
+	r.ID = s.await(then)
+	s.guard.Start(&r)
+	return nil
+}
+
+func (s *storedSums) await(then func(checksum.Result)) (id uint64) {
+	s.lastAsked++
+	s.askers[s.lastAsked|asked] = then
+	return s.lastAsked | asked
+}
+
+// start gives an operation of the engine to the Guard.
+func (s *storedSums) start(r *checksum.Request) {
+	s.v.e.ios.all[r.ID].sums = s
+	s.guard.Start(r)
+}
+
+// Issue implements checksum.Host.
+func (s *storedSums) Issue(part *checksum.IO) {
+	e, id := s.v.e, part.ID
+	if part.IsOwn {
+		id = e.ios.get(io{vol: s.v, meta: true, sums: s, begun: e.now})
+		e.watchForStranded()
+	}
+	e.ios.all[id].part = part
+	s.v.perform(id, &part.Request)
+}
+
+// partDone takes the end of an operation that the Guard has issued.
+func (s *storedSums) partDone(id uint64, errno int32) {
+	v := s.v
+	x := &v.e.ios.all[id]
+	part := x.part
+	if x.part = nil; !part.IsOwn {
+		s.guard.Done(part, errno)
+		return
+	}
+	if errno == 0 {
+		v.DiskProgress(id) // An operation of the core may be waiting for this one.
+	} else {
+		v.noteError(x, errno)
+	}
+	v.e.ios.put(id)
+	s.guard.Done(part, errno)
+	v.wakeIfIdle()
+}
+
+// Finish implements checksum.Host.
+func (s *storedSums) Finish(id uint64, r checksum.Result) {
+	if id&asked == 0 {
+		x := &s.v.e.ios.all[id]
+		x.sums, x.lacksSums = nil, r.Lacks
+		s.v.DiskDone(id, r.Errno)
+	} else if then := s.askers[id]; then != nil {
+		delete(s.askers, id)
+		then(r)
+	}
+}
+
+// Mismatch implements checksum.Host.
+func (s *storedSums) Mismatch(off uint64) {
+	if e := s.v.e; e.cfg.Mismatch != nil && (s.toldAt == 0 || e.now-s.toldAt >= mismatchToldEvery) {
+		s.toldAt = e.now
+		go e.cfg.Mismatch(s.v.vol, off)
+	}
+}
+
+// FlushFailed implements checksum.Host.
+func (s *storedSums) FlushFailed() {
+	e := s.v.e
+	e.event(replication.EvFlushFailed).Vol = s.v.vol
+	e.step()
+}
+
+// Now implements checksum.Host.
+func (s *storedSums) Now() int64 { return s.v.e.now }
+
+// end answers all who wait for the Guard.
+func (s *storedSums) end(err error) {
+	s.memory.leave()
+	for id := range s.askers {
+		s.Finish(id, checksum.Result{Errno: checksum.ErrnoStopped})
+	}
+	for _, reply := range s.stopped {
+		reply <- err
+	}
+}
+
+// sumsAt returns the time at which the volume's Guard has work, or 0.
+func (v *volume) sumsAt() int64 {
+	if v.sums == nil {
+		return 0
+	}
+	return v.sums.guard.NextTimer()
+}
+
+func (e *Engine) tickSums() {
+	for _, v := range e.vols {
+		if at := v.sumsAt(); at != 0 && at <= e.now {
+			v.sums.guard.Tick()
+		}
+	}
+}
+
+// closeRegions is called when a disk is about to be let go. The disk has I/O in flight until its regions are closed.
+func (v *volume) closeRegions() {
+	if s := v.sums; s != nil && !s.isClosed && s.guard.Stats().OpenRegions > 0 {
+		s.isClosed, v.hang.awaited = true, letGoPatience
+		s.guard.Settle(func() {})
+	}
+}
+
+// endSums ends the sums of a disk that has nothing in flight, or whose ring is closed.
+func (v *volume) endSums() error {
+	s := v.sums
+	if s == nil {
+		return nil
+	}
+	v.sums = nil
+	s.end(nil)
+	return s.memory.arena.Close()
+}
+
+// dropSums ends the sums of a disk that is given up. The operations that wait for sums fail. The memory stays until the
+// disk is closed.
+func (v *volume) dropSums(lost *lostDisk) {
+	var waiting []uint64
+	for i := range v.e.ios.all {
+		if x := &v.e.ios.all[i]; x.busy && x.vol == v && x.sums != nil {
+			if x.part == nil {
+				waiting = append(waiting, uint64(i))
+			}
+			x.sums, x.part = nil, nil
+		}
+	}
+	if s := v.sums; s != nil {
+		v.sums, lost.sums = nil, s.memory.arena
+		s.end(errors.New("the disk hangs"))
+	}
+	for _, id := range waiting {
+		v.DiskDone(id, errnoIO)
+	}
+}
+
+func (v *volume) sumStats() *checksum.Stats {
+	if v.sums == nil {
+		return nil
+	}
+	s := v.sums.guard.Stats()
+	return &s
+}

@@ -1,0 +1,119 @@
+package engine
+
+import (
+	"fmt"
+	"os"
+	"sync/atomic"
+	"time"
+	"unsafe"
+
+	"github.com/urbd/urbd/replication/checksum"
+	"github.com/urbd/urbd/ublk/uring"
+)
+
+// This file shares the memory for stored sums among the disks of all engines.
+
+const (
+	scratchBlocks = 34
+
+	// contentionLasts is for how long after a disk has lacked its share the others keep to theirs. Each looks twice in that time.
+	contentionLasts = int64(70 * time.Second)
+)
+
+// SumCache limits the memory in which a daemon keeps sums. A disk takes what it needs while there is room. When one cannot
+// get an equal share, those that have more give it back. Each disk has checksum.LeastBlocks outside the limit.
+type SumCache struct {
+	limit       int64 // All sizes are in blocks.
+	used, disks atomic.Int64
+	contendedAt atomic.Int64
+}
+
+// NewSumCache returns a cache of so many bytes. They cover a thousand times as much data.
+func NewSumCache(bytes int64) *SumCache { return &SumCache{limit: bytes / checksum.BlockBytes} }
+
+// sumMemory is one disk's part of a SumCache. Like the payload buffers, it gets physical memory when it is first used.
+type sumMemory struct {
+	cache *SumCache
+	now   *int64
+	arena *uring.Mem
+	given [][]byte
+	fresh []byte // The part of the arena that has never been taken.
+	held  int64
+}
+
+func (c *SumCache) open(a checksum.Area, now *int64, lock bool) (*sumMemory, error) {
+	blocks := scratchBlocks + checksum.LeastBlocks + min(c.limit, int64(a.End-a.Start)/checksum.BlockBytes+2*blockPages)
+	arena, err := uring.NewMem(int(blocks)*checksum.BlockBytes, uring.MemOptions{LockOnFault: lock, DontFork: true, SmallPages: true})
+	if err != nil {
+		return nil, fmt.Errorf("memory for checksums: %w", err)
+	}
+	c.disks.Add(1)
+	return &sumMemory{cache: c, now: now, arena: arena, fresh: arena.Bytes()[scratchBlocks*checksum.BlockBytes:]}, nil
+}
+
+// counted returns how many of the disk's blocks count against the limit.
+func (m *sumMemory) counted() int64 { return max(m.held-checksum.LeastBlocks, 0) }
+
+func (m *sumMemory) share() int64 { return m.cache.limit / max(m.cache.disks.Load(), 1) }
+
+func (m *sumMemory) isContended() bool {
+	at := m.cache.contendedAt.Load()
+	return at != 0 && *m.now-at < contentionLasts
+}
+
+// Take implements checksum.Memory.
+func (m *sumMemory) Take() (block []byte) {
+	if len(m.given) == 0 && len(m.fresh) == 0 || m.held >= checksum.LeastBlocks && !m.countOneMore() {
+		return nil
+	}
+	m.held++
+	if last := len(m.given) - 1; last >= 0 {
+		block, m.given = m.given[last], m.given[:last]
+	} else {
+		block, m.fresh = m.fresh[:checksum.BlockBytes], m.fresh[checksum.BlockBytes:]
+	}
+	return block
+}
+
+func (m *sumMemory) countOneMore() bool {
+	c, hasShare := m.cache, m.counted() >= m.share()
+	if hasShare && m.isContended() {
+		return false
+	}
+	if c.used.Add(1) <= c.limit {
+		return true
+	}
+	if c.used.Add(-1); !hasShare {
+		c.contendedAt.Store(*m.now)
+	}
+	return false
+}
+
+// Give implements checksum.Memory.
+func (m *sumMemory) Give(block []byte) {
+	if m.counted() > 0 {
+		m.cache.used.Add(-1)
+	}
+	m.held--
+	m.given = append(m.given, block)
+	if os.Getpagesize() == checksum.BlockBytes { // A larger page has other blocks too.
+		_ = m.arena.GiveBack(int(uintptr(unsafe.Pointer(&block[0]))-uintptr(m.arena.Addr())), len(block)) // It stays usable if this fails.
+	}
+}
+
+// Surplus implements checksum.Memory.
+func (m *sumMemory) Surplus() int {
+	if !m.isContended() {
+		return 0
+	}
+	return int(m.counted() - m.share())
+}
+
+// Scratch implements checksum.Memory.
+func (m *sumMemory) Scratch() []byte { return m.arena.Bytes()[:scratchBlocks*checksum.BlockBytes] }
+
+// leave gives up the disk's share, while the kernel may still use its memory.
+func (m *sumMemory) leave() {
+	m.cache.used.Add(-m.counted())
+	m.cache.disks.Add(-1)
+}
