@@ -133,14 +133,29 @@ func (v *volume) issue(id uint64, d *replication.DiskIO, mem []byte) {
 	if v.changes != nil && changesData(d.Op) {
 		v.changes.Add(int64(r.Off), int64(r.Bytes))
 	}
-	v.guarded(&r)
+	switch {
+	case d.Reading == look.AsIs:
+		v.perform(id, &r)
+	case r.Kind == checksum.Forget && v.sums == nil:
+		v.DiskDone(id, errnoIO) // To the core it is a look for a hole.
+	default:
+		v.e.ios.all[id].tellsCheck = v.sums != nil && (r.Kind == checksum.Examine || r.Kind == checksum.Learn)
+		v.guarded(&r)
+	}
 }
 
 func kindOf(d *replication.DiskIO) checksum.Kind {
 	switch d.Op {
 	case replication.OpRead:
-		if d.MapOnly {
+		switch {
+		case d.Reading == look.Forgetting:
+			return checksum.Forget
+		case d.MapOnly:
 			return checksum.FindHole
+		case d.Reading == look.Examining:
+			return checksum.Examine
+		case d.Reading == look.Learning:
+			return checksum.Learn
 		}
 		return checksum.Read
 	case replication.OpWrite:

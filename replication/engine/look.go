@@ -117,7 +117,7 @@ func (e *Engine) hashAside(x io) {
 		sum := sha256.Sum256(data)
 		e.box.post(func() {
 			ev := e.event(replication.EvDiskDone)
-			ev.Vol, ev.ID, ev.Buf, ev.Sum = x.vol.vol, x.id, x.buf, sum[:]
+			ev.Vol, ev.ID, ev.Buf, ev.Sum, ev.Check = x.vol.vol, x.id, x.buf, sum[:], x.check()
 			e.step()
 		})
 	})

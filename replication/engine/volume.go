@@ -179,7 +179,7 @@ func (v *volume) tell(x *io, errno int32) {
 		return
 	}
 	ev := e.event(kind)
-	ev.Vol, ev.ID, ev.Errno, ev.Buf = v.vol, x.id, errno, x.buf
+	ev.Vol, ev.ID, ev.Errno, ev.Buf, ev.Check = v.vol, x.id, errno, x.buf, x.check()
 	if x.sum != "" || x.zero {
 		e.inspect(x, ev)
 	}
