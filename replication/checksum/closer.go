@@ -33,6 +33,7 @@ type closer struct {
 
 	indexes   int // How many are being written.
 	isHurried bool
+	isRedone  bool // Settle has met the batch under way. Its regions that stay open get another turn.
 	settled   []func()
 
 	roundAt, begunAt, pauseUntil int64
@@ -101,7 +102,7 @@ func (g *Guard) Settle(then func()) {
 	for _, r := range g.open {
 		g.list(r)
 	}
-	g.isHurried, g.settled = true, append(g.settled, then)
+	g.isHurried, g.isRedone, g.settled = true, g.step != noBatch, append(g.settled, then)
 	g.wake()
 }
 
@@ -211,7 +212,11 @@ func (g *Guard) indexWritten(r *region) {
 func (g *Guard) endBatch() {
 	for _, r := range g.batch {
 		r.isListed, r.isClosing = false, false
+		if g.isRedone && r.stage == isOpen {
+			g.list(r)
+		}
 	}
+	g.isRedone = false
 	clear(g.batch)
 	now := g.host.Now()
 	g.batch, g.step, g.pauseUntil = g.batch[:0], noBatch, now+pausePerWork*(now-g.begunAt)
