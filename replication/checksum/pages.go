@@ -40,7 +40,9 @@ func (g *Guard) loaded(s *slot, errno int32) {
 	case s.page == isIndex && errno != 0:
 		r.isLacking = true
 	case s.page == isIndex:
-		r.isVoid = !r.decode(&g.plan, r.number, s.mem)
+		// Only zeroes prove that the stable index is void. Anything else may be misread, or be what a failed opening has left
+		// in the disk's cache. Such a block takes room on a thin disk already, so the opening costs none.
+		r.isVoid = !r.decode(&g.plan, r.number, s.mem) && [BlockBytes]byte(s.mem) == [BlockBytes]byte{}
 	case errno != 0 || r.known[s.page] == 0 || hashOfPage(s.mem) != r.hashes[s.page]:
 		r.isLacking = r.isLacking || r.known[s.page] > 0
 		g.forgetPage(r, s.page)
