@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/replication/sim"
+	"github.com/urbd/urbd/replication/sim/sumcrash"
 	"github.com/urbd/urbd/scripts/sim/defects"
 )
 
@@ -85,6 +86,10 @@ func firstLine(s string) string {
 // search looks for a defect in short lives, then in full ones and in what power cuts leave behind: for
 // a tenth of the seeds, each of which takes as long as several.
 func search(defect string) (where string, fail *sim.Failure) {
+	if strings.HasPrefix(defect, "sums-") {
+		seed, fail := find(defect, *seeds, checksumCrashes)
+		return fmt.Sprint(seed), fail
+	}
 	if strings.HasPrefix(defect, "cluster-wide-") {
 		seed, fail := find(defect, *seeds, wideClusters)
 		return fmt.Sprintf("wide %d", seed), fail
@@ -129,6 +134,12 @@ var (
 	powerCuts    = life{"images", func(seed uint64) *sim.Failure {
 		_, fail := sim.CrashImages(seed, 300, nil)
 		return fail
+	}}
+	checksumCrashes = life{"checksums", func(seed uint64) *sim.Failure {
+		if found := sumcrash.Live(seed, nil).Failure; found != "" {
+			return &sim.Failure{What: found}
+		}
+		return nil
 	}}
 )
 

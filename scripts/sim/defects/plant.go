@@ -24,9 +24,9 @@ func Plant(name string) { defect = name }
 `
 	coreHook = `package replication
 
-import "github.com/urbd/urbd/replication/%s"
+import plantedOwner "github.com/urbd/urbd/replication/%s"
 
-func init() { plantInOwners = append(plantInOwners, %s.Plant) }
+func init() { plantInOwners = append(plantInOwners, plantedOwner.Plant) }
 `
 	coreFile = `package replication
 
@@ -119,7 +119,7 @@ func Overlay(top, to string) (string, error) {
 		write(filepath.Join("replication", dir), filepath.Base(name), text)
 		if owner := filepath.Base(dir); dir != "." {
 			write(filepath.Join("replication", dir), "planted.go", fmt.Sprintf(packageFile, owner))
-			write("replication", "planted"+owner+".go", fmt.Sprintf(coreHook, dir, owner))
+			write("replication", "planted"+owner+".go", fmt.Sprintf(coreHook, dir))
 		}
 	}
 	write("replication", "planted.go", coreFile)

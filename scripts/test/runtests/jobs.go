@@ -72,6 +72,11 @@ var jobs = []job{
 		commands:  []string{"go run ./scripts/sim -crash-images $IMAGES"},
 	},
 	{
+		name: "checksum-crashes", about: "what crashes and errors leave of the checksums of one disk",
+		variables: []variable{{"IMAGES", "100000"}},
+		commands:  []string{"go run ./scripts/sim -checksum-images $IMAGES -cover"},
+	},
+	{
 		name: "sweep", about: "every pair of faults at every packet, from where the last sweep stopped",
 		variables: []variable{{"TIME", "30m"}, {"FAULTS", "2"}, {"SEED", "1"}},
 		commands: []string{endlessTest + "-run ^TestSweep$ ./replication/sim -sweep.cases 0 -sweep.faults $FAULTS -sweep.seed $SEED " +

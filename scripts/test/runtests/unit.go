@@ -19,7 +19,7 @@ func folders(all ...string) *regexp.Regexp {
 }
 
 // pure are packages whose tests only compute, and have no time limit of their own.
-var pure = folders("replication/(actlog|bitmap|internal/.*|md|md/.*|sim|state|unit|uuid)", "transport/wire", "control/genl",
+var pure = folders("replication/(actlog|bitmap|internal/.*|md|md/.*|sim|sim/.*|state|unit|uuid)", "transport/wire", "control/genl",
 	"scripts/sim/defects", "scripts/check")
 
 // oneGoroutine are further packages where nothing could race: the core is free of goroutines,

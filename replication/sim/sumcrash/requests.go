@@ -1,0 +1,193 @@
+package sumcrash
+
+import (
+	"encoding/binary"
+	"slices"
+
+	"github.com/urbd/urbd/replication/checksum"
+)
+
+// This file draws the places of a life, and the requests.
+
+const (
+	pageBlocks   = blockBytes / checksum.SumBytes
+	regionBlocks = checksum.RegionBytes / blockBytes
+	placeBlocks  = 4 // A place is so many blocks in a row. Only places get data.
+	valueBytes   = 8 // Only so many bytes of a sector of data are not zero.
+)
+
+// drawPlaces chooses where the life has data. Many places lie across the end of a page or of a region.
+func (l *life) drawPlaces() {
+	end := l.plan.Start / blockBytes
+	l.places = []uint64{0, end - placeBlocks}
+	for range []int{1, 6, 30, 90}[l.dice.IntN(4)] {
+		unit := []uint64{1, pageBlocks, regionBlocks}[l.dice.IntN(3)]
+		at := l.dice.Uint64N(end) / unit * unit
+		l.places = append(l.places, min(max(at, placeBlocks)-l.dice.Uint64N(placeBlocks), end-placeBlocks))
+	}
+	for _, first := range l.places {
+		for n := range uint64(placeBlocks) {
+			l.used = append(l.used, first+n)
+		}
+	}
+	slices.Sort(l.used)
+	l.used = slices.Compact(l.used)
+}
+
+// usedBetween returns the blocks of places in a range of blocks.
+func (l *life) usedBetween(first, end uint64) []uint64 {
+	from, _ := slices.BinarySearch(l.used, first)
+	to, _ := slices.BinarySearch(l.used, end)
+	return l.used[from:to]
+}
+
+func (l *life) usedIn(r *checksum.Request) []uint64 { return l.usedBetween(touched(r)) }
+
+func touched(r *checksum.Request) (first, end uint64) {
+	return r.Off / blockBytes, (r.Off + uint64(r.Bytes) + blockBytes - 1) / blockBytes
+}
+
+func overlap(a, b *checksum.Request) bool {
+	firstA, endA := touched(a)
+	firstB, endB := touched(b)
+	return firstA < endB && firstB < endA
+}
+
+func covers(r *checksum.Request, block uint64) bool {
+	return r.Off <= block*blockBytes && (block+1)*blockBytes <= r.Off+uint64(r.Bytes)
+}
+
+func isChange(k checksum.Kind) bool {
+	return k == checksum.Write || k == checksum.Discard || k == checksum.WriteZeroes || k == checksum.Clear || k == checksum.Forget
+}
+
+// request is one that has not ended.
+type request struct {
+	checksum.Request
+	hadSums     []uint64 // These of its blocks had to have a sum at its start.
+	isOverlaid  bool     // Another request has changed one of its blocks meanwhile.
+	isUpset     bool     // An error may have kept it from giving sums.
+	mayBeStale  bool     // The disk has dropped its cache meanwhile.
+	hasBadEdge  bool     // The disk has failed to read a block of which it wants a part.
+	misread     []uint64
+	hasMismatch bool
+}
+
+var kinds = []checksum.Kind{
+	checksum.Write, checksum.Write, checksum.Write, checksum.Write, checksum.Write, checksum.Write, checksum.Write, checksum.Write,
+	checksum.Read, checksum.Read, checksum.Read, checksum.Read, checksum.Examine, checksum.Learn, checksum.Learn, checksum.FindHole,
+	checksum.Discard, checksum.WriteZeroes, checksum.Clear, checksum.Lookup, checksum.Forget, checksum.Survey,
+}
+
+// startAny starts a request, often at the place of the last one.
+func (l *life) startAny() {
+	if l.chance(l.wanders) {
+		l.place = l.places[l.dice.IntN(len(l.places))]
+	}
+	r := checksum.Request{Kind: kinds[l.dice.IntN(len(kinds))], FUA: l.chance(0.1)}
+	step := uint64(blockBytes)
+	if r.Kind != checksum.Lookup && l.chance(0.25) {
+		step = sectorBytes
+	}
+	steps := placeBlocks * blockBytes / step
+	first := l.dice.Uint64N(steps)
+	from, end := l.place*blockBytes+first*step, l.place*blockBytes+(first+1+l.dice.Uint64N(steps-first))*step
+	switch r.Kind {
+	case checksum.Read, checksum.Examine, checksum.Learn, checksum.Write:
+	case checksum.Survey:
+		from = from / checksum.RegionBytes * checksum.RegionBytes
+		end = from
+	case checksum.Lookup:
+		from, end = l.widen(from, end, checksum.MostBytes)
+	default:
+		from, end = l.widen(from, end, []uint64{16 << 20, 512 << 20, 1<<32 - blockBytes}[l.dice.IntN(3)])
+	}
+	r.Off, r.Bytes, r.FUA = from, uint32(end-from), r.FUA && isChange(r.Kind) && r.Kind != checksum.Forget
+	l.start(r)
+}
+
+// widen makes some ranges larger, up to the given number of bytes.
+func (l *life) widen(from, end, most uint64) (uint64, uint64) {
+	if l.chance(0.7) {
+		return from, end
+	}
+	more := (most - (end - from)) / blockBytes
+	before := l.dice.Uint64N(more + 1)
+	after := min(more-before, (l.plan.Start-end)/blockBytes)
+	return from - min(before, from/blockBytes)*blockBytes, end + after*blockBytes
+}
+
+// start gives a request its memory, and the Guard the request.
+func (l *life) start(asked checksum.Request) {
+	l.lastID++
+	r := &request{Request: asked, mayBeStale: l.hasUnreportedLoss()}
+	r.ID = l.lastID
+	switch r.Kind {
+	case checksum.Write:
+		r.Mem = make([]byte, r.Bytes)
+		if l.chance(0.9) {
+			for at := 0; at < len(r.Mem); at += sectorBytes {
+				copy(r.Mem[at:], l.newValue())
+			}
+		}
+	case checksum.Learn: // All good disks have agreed on these blocks.
+		for _, n := range l.usedIn(&r.Request) {
+			l.disk.block(n).heal()
+		}
+		fallthrough
+	case checksum.Read, checksum.Examine:
+		r.Mem = make([]byte, r.Bytes)
+	case checksum.Lookup:
+		r.Mem = make([]byte, r.Bytes/blockBytes*checksum.SumBytes)
+	}
+	l.tracef("request %d: %s", r.ID, describeRange(&r.Request))
+	l.noteStart(r)
+	l.requests = append(l.requests, r)
+	l.guard.Start(&r.Request)
+}
+
+func (l *life) newValue() []byte {
+	l.lastValue++
+	return binary.LittleEndian.AppendUint64(nil, l.lastValue)
+}
+
+// Finish implements checksum.Host.
+func (l *life) Finish(id uint64, result checksum.Result) {
+	i := slices.IndexFunc(l.requests, func(r *request) bool { return r.ID == id })
+	if i < 0 {
+		failf("request %d ends twice", id)
+	}
+	if slices.ContainsFunc(l.flying, func(f *flight) bool { return !f.IsOwn && f.ID == id }) {
+		failf("request %d ends while the disk has it", id)
+	}
+	r := l.requests[i]
+	l.requests = slices.Delete(l.requests, i, i+1)
+	l.tracef("end of request %d: %+v", id, result)
+	l.lastResult = result
+	l.judge(r, result)
+	if l.isLoaded && l.chance(0.1) {
+		l.startAny()
+	}
+}
+
+// isLearning reports whether a request to Learn has one of these blocks. Nothing can keep it from learning what it reads.
+func (l *life) isLearning(x *checksum.Request) bool {
+	return slices.ContainsFunc(l.requests, func(r *request) bool { return r.Kind == checksum.Learn && overlap(&r.Request, x) })
+}
+
+// rot has a sector of the present place read as another value, or its whole block as zeroes.
+func (l *life) rot() {
+	n := l.place + l.dice.Uint64N(placeBlocks)
+	if l.isLearning(&checksum.Request{Off: n * blockBytes, Bytes: blockBytes}) {
+		return
+	}
+	l.tracef("block %d rots", n)
+	b := l.disk.block(n)
+	if b.isZero(false) || l.chance(0.7) {
+		b[l.dice.IntN(blockSectors)].rot = l.newValue()
+		return
+	}
+	for i := range b {
+		b[i].rot = []byte{}
+	}
+}
