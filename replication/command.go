@@ -44,7 +44,7 @@ const (
 	CmdNewCurrentUUID // Vol, ClearBitmap, Force (force-resync)
 	CmdVerify         // Peer, Vol, Start, Stop
 	CmdResyncAfter    // Vol, Force. With Force, the volume's resyncs wait for another resync.
-	CmdResize         // Vol, Size, Force (assume peer has space), NoResync (assume clean), Capacity, Asked
+	CmdResize         // Vol, Size, Force (assume peer has space), NoResync (assume clean), Capacity, Asked, IsTrial
 	// Vol, Force, Block. With Force, the volume has a block device that cannot be resized. Without, it has
 	// none any more.
 	CmdPin
@@ -60,6 +60,7 @@ const (
 	CmdFlushFailed   // Vol. The flush before an attach has failed, so the shell has given that attach up.
 	CmdLook          // Vol, Look. The Reply has Seen.
 	CmdCloseChecked  // Peer. It answers a Knock with Parting.
+	CmdSeal          // Vol, Seal, Capacity, which has the present layout. The Reply waits until the seal is stable.
 	CmdRenewLeases   // A Primary asks for its leases as a read would. VolumeFacts.ConfirmedAt has the result.
 )
 
@@ -102,11 +103,13 @@ type Command struct {
 	NoResync    bool
 	Client      bool   // For a new volume or a detach: the volume is meant to have no disk.
 	Asked       bool   // The command answers Effects.Resize.
+	IsTrial     bool   // For resize: only make the checks that come before any change.
 	InUse       bool   // With Asked: the backing device has more room, but the block device is in use and cannot grow.
 	Auto        bool   // For primary: an opener of the device wants the promotion, not an administrator.
 	Undo        bool   // For secondary: undo the last promotion, which failed before anybody could open a device.
 	Block       uint32 // The logical block size of the existing block device, in bytes.
 	Size        unit.Sector
+	Seal        md.Seal
 	// The range of an online verify. With VerifyFrom it starts where the last one stopped, and stops at the
 	// end of the volume.
 	Start, Stop unit.Sector
@@ -174,7 +177,12 @@ type Capacity struct {
 // Resize asks the shell to measure the backing device of a volume, because a peer is resizing the volume. The
 // answer is CmdResize with Asked.
 type Resize struct {
-	Vol int
+	Vol  int
+	Size unit.Sector // The size that the peer asks for, or 0 for all that the disks offer.
+
+	// TooSmall says that nobody resizes the volume, but that a peer needs the room of our disk's checksums. The answer
+	// is then a CmdSeal that gives them up.
+	TooSmall bool
 }
 
 // Knock tells the shell that a request is waiting on a Secondary. The answer is one CmdAdmit. If the request

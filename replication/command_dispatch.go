@@ -103,6 +103,8 @@ func (c *Core) onVolumeCommand(cmd *Command) {
 		d.adminNewCurrent(cmd)
 	case CmdResize:
 		d.resize(cmd)
+	case CmdSeal:
+		d.changeSeal(cmd)
 	case CmdAdmit:
 		d.answerKnock(cmd)
 	case CmdLook:

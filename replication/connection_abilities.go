@@ -92,6 +92,9 @@ func (n *Connection) endsIntroduction() bool { return n.peerIsUrbd() }
 // tellsOfNewDisks reports whether a P_SIZES may have wire.DDSFNewDisk.
 func (n *Connection) tellsOfNewDisks() bool { return n.peerIsUrbd() && n.c.isCluster() }
 
+// knowsSums reports whether the peer waits for a disk that has to give up its checksums, and says what size it needs.
+func (n *Connection) knowsSums() bool { return n.has(wire.FFSums) }
+
 // echoesVerifyIDs reports whether the peer's refusal of a verify request carries that request's block id at every level.
 func (n *Connection) echoesVerifyIDs() bool { return n.peerIsUrbd() }
 

@@ -77,7 +77,7 @@ func (p *PeerDevice) sendSizes(ask bool, dds uint16) {
 	s := &wire.Sizes{USize: d.conf.DiskSize, CSize: d.size, DDSFlags: dds, MaxBioSize: p.conn.level().MaxRequest()}
 	lim := d.limits
 	if d.disk >= state.Negotiating {
-		s.DSize = d.offer()
+		s.DSize = p.offer()
 		if lim.MaxBIO > 0 {
 			s.MaxBioSize = min(s.MaxBioSize, lim.MaxBIO)
 		}
@@ -87,6 +87,7 @@ func (p *PeerDevice) sendSizes(ask bool, dds uint16) {
 	if d.hasNewDisk() && p.conn.tellsOfNewDisks() {
 		s.DDSFlags |= wire.DDSFNewDisk
 	}
+	s.DDSFlags |= p.flagsAboutSums()
 	if ask {
 		s.CSize = 0
 	}

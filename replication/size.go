@@ -338,6 +338,10 @@ func (c *Core) onSizes(n *Connection, p *PeerDevice, ev *Event) error {
 	if s.MaxBioSize < unit.SectorSize {
 		return fmt.Errorf("max_bio_size %d", s.MaxBioSize)
 	}
+	if p.needsRoomOfSums(s) {
+		p.giveWayForPeer()
+		return nil
+	}
 	roomBefore, optionBefore := p.peerSize, d.conf.DiskSize
 	p.peerSize, p.peerHad, p.hasNewDisk = s.DSize, s.CSize, s.DDSFlags&wire.DDSFNewDisk != 0 && n.tellsOfNewDisks()
 	p.peerMax = min(s.MaxBioSize, wire.MaxBioSize) &^ (unit.SectorSize - 1)
@@ -376,7 +380,10 @@ func (c *Core) onSizes(n *Connection, p *PeerDevice, ev *Event) error {
 	losesData := next < d.size && (d.disk >= state.Outdated || c.isCluster() && d.anyMember(needsMore))
 	if losesData && (!p.established() || p.disk == state.Diskless) {
 		d.userSize, d.conf.DiskSize = was, optionBefore
-		p.refuseSize(misfit{objection: objection{state.CausePeerDiskTooSmall, fmt.Sprintf("The peer's disk size is too small! (%d < %d sectors)", next, d.size)}})
+		p.refuseSize(misfit{
+			objection: objection{state.CausePeerDiskTooSmall, fmt.Sprintf("The peer's disk size is too small! (%d < %d sectors)", next, d.size)},
+			mayGrow:   p.saysItHasSums(s) && s.DSize < d.size && minNonZero(d.size, user) == d.size,
+		})
 		return nil
 	}
 	if losesData && p.shrinksOnlyByTransaction() { // The packet is older than a growth, or the peer has missed that growth.
@@ -384,10 +391,10 @@ func (c *Core) onSizes(n *Connection, p *PeerDevice, ev *Event) error {
 		return nil
 	}
 	local := d.maxSize
-	dds := s.DDSFlags &^ wire.DDSFNewDisk
+	dds := s.DDSFlags &^ wire.DDSFOfSender
 	if s.CSize == 0 && p.established() && c.cfg.AskSize && !n.usesTransactions() {
 		p.asked = asked{true, dds}
-		c.out.Resize = append(c.out.Resize, Resize{int(d.vol)})
+		c.out.Resize = append(c.out.Resize, Resize{Vol: int(d.vol), Size: user})
 		return nil
 	}
 	change := d.determineSize(dds&wire.DDSFForced != 0, dds&wire.DDSFNoResync != 0)
@@ -428,7 +435,7 @@ func (c *Core) sizeWithoutDisk(p *PeerDevice, s *wire.Sizes) error {
 	if next < d.size && c.role == state.Primary {
 		p.refuseSize(misfit{
 			objection: objection{state.CausePeerDeviceSmaller, fmt.Sprintf("The peer's device is smaller (%d < %d sectors) than ours in use", next, d.size)},
-			mayGrow:   c.isCluster() && p.conn.sendsStandings() && minNonZero(s.DSize, s.USize) >= d.size,
+			mayGrow:   c.isCluster() && p.conn.sendsStandings() && minNonZero(s.DSize, s.USize) >= d.size || p.saysItHasSums(s) && s.DSize < d.size,
 		})
 		return nil
 	}

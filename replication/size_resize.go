@@ -26,6 +26,10 @@ func (d *Device) pin(cmd *Command) {
 // command is the shell's answer to Effects.Resize. Mirrors drbd_adm_resize.
 func (d *Device) resize(cmd *Command) {
 	rv, text := d.mayResize(cmd)
+	if cmd.IsTrial {
+		d.c.reply(cmd.ID, rv, text)
+		return
+	}
 	if rv != state.SSSuccess {
 		d.c.reply(cmd.ID, rv, text)
 		if cmd.Asked {

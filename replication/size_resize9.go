@@ -187,7 +187,7 @@ func (c *Core) tryResize(m *twopc.Message) twopc.Vote {
 	}
 	if d != nil && c.cfg.AskSize && d.disk >= state.Inconsistent && !d.bitmapInUse() && !d.store.IsMoving() && d.sizing == (sizing9{}) {
 		d.sizing.measuring = true
-		c.out.Resize = append(c.out.Resize, Resize{int(d.vol)})
+		c.out.Resize = append(c.out.Resize, Resize{Vol: int(d.vol), Size: unit.Sector(m.Change.Resize.UserSize)})
 	}
 	over := func() bool { return c.nine.twoPC.Tally().ID != id }
 	// We must not vote from within this call, because the transaction does not wait for our vote yet.

@@ -87,6 +87,9 @@ func (c *call) fresh() (md.Superblock, error) {
 	if err != nil {
 		return sb, c.tooSmall(err)
 	}
+	if err := c.checkSumsPossible(); err != nil {
+		return sb, err
+	}
 	sb.PeerMaxBioSize = uint32(c.opt.maxBioSize)
 	return sb, c.preset(&sb)
 }
@@ -253,7 +256,7 @@ func (c *call) create(sb md.Superblock) error {
 	if progress.total >= largeBitmap {
 		place.Device = progress
 	}
-	f, err := mdfile.Create(place, sb)
+	f, err := c.createWithSumsIfAsked(place, sb)
 	progress.line.Set("")
 	if err == nil {
 		fmt.Fprintf(c.stderr, "initializing bitmap (%s) to all zero\n", ppsize(f.FreshBitmap()>>10))

@@ -80,6 +80,7 @@ type openedDisk struct {
 // openDisk opens a backing device and reads its meta data. It waits for as long as the device hangs. p.Admit may be nil.
 func (r *resource) openDisk(v *volume, c *control.DiskConf, p bind.Place) *openedDisk {
 	o, first := &openedDisk{conf: c}, p.Admit
+	p.Needed = r.sizeToHold(v)
 	p.Admit = func(b *bind.Backing) (err error) {
 		if first != nil {
 			err = first(b)
@@ -121,6 +122,12 @@ func (r *resource) attachOpened(ctx context.Context, v *volume, o *openedDisk) c
 	}
 	if err := attachDisk(ctx, uint16(v.number), b.Disk()); err != nil {
 		return control.Fail(genl.ErrDiskConfigured, "%v", errors.Join(err, b.Close()))
+	}
+	if b.Sums != nil {
+		if err := r.startSums(e, v, b, b.Sums); err != nil {
+			r.releaseBacking(ctx, e, v, b)
+			return control.Fail(genl.ErrNoMem, "start the checksums: %v", err)
+		}
 	}
 	r.setAttaching(v, c.BackingDev)
 	defer r.setAttaching(v, "")

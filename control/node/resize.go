@@ -12,6 +12,7 @@ import (
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/actlog"
 	"github.com/urbd/urbd/replication/md"
+	"github.com/urbd/urbd/replication/md/mdfile"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 )
@@ -63,6 +64,10 @@ const peerPatience = 10 * time.Second
 // onPeerResize serves as engine.Config.Resize. A peer is resizing a volume, and wants to know how large
 // this node's disk is.
 func (r *resource) onPeerResize(x replication.Resize) {
+	if x.TooSmall {
+		r.spawn(func() { r.giveUpSumsForPeer(x.Vol) })
+		return
+	}
 	r.spawn(func() {
 		ctx, cancel := context.WithTimeout(r.life, peerPatience)
 		defer cancel()
@@ -75,7 +80,7 @@ func (r *resource) onPeerResize(x replication.Resize) {
 		if v == nil {
 			return
 		}
-		if res := r.resize(ctx, v, &genl.ResizeParms{}, true); !res.Succeeded() {
+		if res := r.resize(ctx, v, &genl.ResizeParms{Size: uint64(x.Size)}, true); !res.Succeeded() {
 			r.log.Warn().EmbedObject(logbook.Finding).Uint32("volume", v.number).Strs("why", res.Info).Msg("the peer resizes the volume, and we don't")
 			r.declinePeerResize(x.Vol, res.Code == genl.SSNotSupported) // That is the code of refusedResize.
 		}
@@ -91,9 +96,7 @@ func (r *resource) declinePeerResize(vol int, inUse bool) {
 // resize measures the backing device again, and has the core resize the volume. asked is false for an
 // administrator's command, and true if a peer or measureGrownDisks has asked. The caller has the turn.
 func (r *resource) resize(ctx context.Context, v *volume, p *genl.ResizeParms, asked bool) control.Result {
-	r.mu.Lock()
-	b := v.backing.Backing
-	r.mu.Unlock()
+	b := r.backingOf(v)
 	if b == nil {
 		return control.Code(genl.ErrNoDisk)
 	}
@@ -105,9 +108,12 @@ func (r *resource) resize(ctx context.Context, v *volume, p *genl.ResizeParms, a
 	if !res.Succeeded() {
 		return res
 	}
-	k, err := b.Capacity(ring, now)
+	k, err := b.Capacity(ring, mdfile.Needs{Used: now, Asked: []unit.Sector{sectors(p.Size)}})
 	if err != nil {
 		return openFailed(err)
+	}
+	if asked { // The size is the peer's business. It has only said how much room to leave.
+		p = &genl.ResizeParms{}
 	}
 	if k.MaxSize < now && ring != b.MD.Super.Ring {
 		return control.Code(genl.ErrMDLayoutNoFit)
@@ -121,11 +127,20 @@ func (r *resource) resize(ctx context.Context, v *volume, p *genl.ResizeParms, a
 	}
 	cmd := &replication.Command{Kind: replication.CmdResize, Vol: int(v.number), Size: sectors(p.Size), Force: p.Force,
 		NoResync: p.NoResync, Capacity: k, Asked: asked}
-	res = r.command(ctx, cmd)
+	hadSums := b.Sums != nil
+	if res = r.stopSumsForResize(v, b, *cmd); !res.Succeeded() {
+		return r.refitDevice(ctx, v, removed, res)
+	}
+	if b.MD.Super.Seal == md.NoSeal {
+		res = r.command(ctx, cmd)
+	} else { // The checksums can go on only when the core has ended the resize.
+		res = r.command(r.life, cmd)
+	}
 	if res.Succeeded() || r.hasMetaDataAt(v, k) {
 		b.Adopt(k)
 		r.noteSize(v, b)
 	}
+	res.Info = append(res.Info, r.resumeSumsAfterResize(v, b, hadSums)...)
 	return r.refitDevice(ctx, v, removed, res)
 }
 
@@ -286,9 +301,7 @@ func (r *resource) measureGrownDisks(ctx context.Context) {
 		return
 	}
 	for _, v := range r.volumeList() {
-		r.mu.Lock()
-		b := v.backing.Backing
-		r.mu.Unlock()
+		b := r.backingOf(v)
 		if b == nil || b.MD.Super.Version != md.V09 {
 			continue
 		}

@@ -27,6 +27,7 @@ type Limits struct {
 	MaxDiscard         uint64
 	MaxWriteZeroes     uint64 // 0: it can't, the kernel writes pages of zeroes
 	VolatileCache      bool   // write back: a flush means something
+	DAX                bool   // It is persistent memory, which the kernel can map directly.
 
 	// mayGainCache is true for a block device that had no volatile cache when it was opened. It can get
 	// one at any time, as by pvmove or hdparm, and our callers will not flush it. So every change to it is made
@@ -77,6 +78,7 @@ func queueLimits(dir string, rdev uint64) (Limits, error) {
 		MaxDiscard:         q.number("discard_max_bytes"),
 		MaxWriteZeroes:     q.number("write_zeroes_max_bytes"),
 		VolatileCache:      q.text("write_cache") == "write back",
+		DAX:                q.number("dax") != 0,
 	}
 	segments := q.number("max_segments")
 	if q.err != nil {

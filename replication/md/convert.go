@@ -53,7 +53,7 @@ func (sb *Superblock) ToV08(force bool) (Superblock, error) {
 		return to, &LossError{lost}
 	}
 	rec := *sb.only()
-	to.Version, to.NodeID, to.Members = V08, -1, 0
+	to.Version, to.NodeID, to.Members, to.Seal = V08, -1, 0, NoSeal
 	to.Flags &^= PrimaryLostQuorum | HaveQuorum
 	for n := range to.Peers {
 		to.Peers[n] = Peer{BitmapIndex: -1}

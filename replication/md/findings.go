@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// This file has the place at which urbd keeps the findings of a verify. It consists of fields that DRBD reserves:
-// DRBD and older versions of urbd ignore what they read there, and write zeroes. The padding behind the last field
+// This file has the place at which urbd keeps the findings of a verify, and the seal. It consists of fields that DRBD
+// reserves: DRBD and older versions of urbd ignore what they read there, and write zeroes. The padding behind the last field
 // is not used, because blkid does not recognise a superblock that has anything but zeroes there.
 
 const (
@@ -15,6 +15,7 @@ const (
 	offPeerReserved   = 24
 	peerReservedBytes = 8
 	findingsBytes09   = MaxNodes*peerReservedBytes - crc32.Size
+	sealBytes         = peerReservedBytes // A seal takes the place in the first record, and the findings follow it.
 
 	// Version 8 has a field of 8 bytes and one of 4, both in the first sector.
 	off8Reserved64  = 0x30
@@ -45,12 +46,15 @@ func (sb *Superblock) interpretFindings() {
 	}
 }
 
-// Room returns the part of f that a superblock of the version can store.
-func (f *Findings) Room(v Version) []byte {
-	if v == V08 {
-		return f[:findingsBytes08]
+// RoomForFindings returns the part of sb.Findings that the superblock can store.
+func (sb *Superblock) RoomForFindings() []byte {
+	switch {
+	case sb.Version == V08:
+		return sb.Findings[:findingsBytes08]
+	case sb.Seal != NoSeal:
+		return sb.Findings[:findingsBytes09-sealBytes]
 	}
-	return f[:]
+	return sb.Findings[:]
 }
 
 func (f *Findings) decode08(b []byte) {
@@ -70,27 +74,50 @@ func reservedOfPeer(b []byte, node int) []byte {
 	return b[off9Peers+node*peerBytes+offPeerReserved:][:peerReservedBytes]
 }
 
-func (f *Findings) decode09(b []byte) {
-	var all [MaxNodes * peerReservedBytes]byte
+// reserved09 are the reserved bytes of all peer records, in the order of the records.
+type reserved09 [MaxNodes * peerReservedBytes]byte
+
+// checksums returns the checksum that says that the bytes before it are findings, and the one that says that they are a
+// seal and findings. The two always differ, and neither is 0. urbd 0.4 knows only the first, so it ignores a seal.
+func (r reserved09) checksums() (plain, sealed uint32) {
+	plain = max(crc32.ChecksumIEEE(r[:findingsBytes09]), 1)
+	return plain, max(^plain, 1)
+}
+
+func (sb *Superblock) decodeReserved09(b []byte) {
+	var all reserved09
 	for n := range MaxNodes {
 		copy(all[n*peerReservedBytes:], reservedOfPeer(b, n))
 	}
-	if sum := be.Uint32(all[findingsBytes09:]); sum != 0 && sum == checksumOfFindings(Findings(all[:])) {
-		*f = Findings(all[:])
+	if all == (reserved09{}) {
+		return
+	}
+	switch plain, sealed := all.checksums(); be.Uint32(all[findingsBytes09:]) {
+	case plain:
+		copy(sb.Findings[:], all[:findingsBytes09])
+	case sealed:
+		sb.Seal = Seal(be.Uint64(all[:]))
+		copy(sb.Findings[:], all[sealBytes:findingsBytes09])
 	}
 }
 
-func (f *Findings) encode09(b []byte) {
-	if *f == (Findings{}) {
-		return
+func (sb *Superblock) encodeReserved09(b []byte) {
+	var all reserved09
+	switch findings := sb.storedFindings(); {
+	case sb.Seal != NoSeal:
+		be.PutUint64(all[:], uint64(sb.Seal))
+		if slices.Max(findings[findingsBytes09-sealBytes:]) != 0 { // A part of the findings would mean something else.
+			findings = &noFindings
+		}
+		copy(all[sealBytes:findingsBytes09], findings[:])
+		_, sealed := all.checksums()
+		be.PutUint32(all[findingsBytes09:], sealed)
+	case *findings != Findings{}:
+		copy(all[:], findings[:])
+		plain, _ := all.checksums()
+		be.PutUint32(all[findingsBytes09:], plain)
 	}
-	var all [MaxNodes * peerReservedBytes]byte
-	copy(all[:], f[:])
-	be.PutUint32(all[findingsBytes09:], checksumOfFindings(*f))
 	for n := range MaxNodes {
 		copy(reservedOfPeer(b, n), all[n*peerReservedBytes:])
 	}
 }
-
-// checksumOfFindings never returns 0.
-func checksumOfFindings(f Findings) uint32 { return max(crc32.ChecksumIEEE(f[:]), 1) }

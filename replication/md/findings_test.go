@@ -15,7 +15,7 @@ func TestFindingsLieInReservedFields(t *testing.T) {
 		without, with := make([]byte, BlockSize), make([]byte, BlockSize)
 		sb.Encode(without)
 		plain, _ := Decode(without)
-		room := sb.Findings.Room(version)
+		room := sb.RoomForFindings()
 		copy(room, bytes.Repeat([]byte{0xff}, len(room)))
 		sb.Encode(with)
 

@@ -72,6 +72,7 @@ type Superblock struct {
 	History [HistoryUUIDs]uint64 // The newest entry comes first. An unused entry is 0.
 
 	Findings Findings
+	Seal     Seal // Version 8 has none.
 
 	// LastUsedByUrbd is set by the daemon's attach. It lies in reserved fields, so an attach by kernel DRBD clears it.
 	LastUsedByUrbd bool

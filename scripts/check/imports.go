@@ -41,7 +41,7 @@ var rules = []rule{
 	{dir: "replication/uuid", allow: pureParts, pure: true},
 	{dir: "replication/bitmap", allow: pureParts, pure: true},
 	{dir: "replication/actlog", allow: pureParts, pure: true},
-	{dir: "replication/md", allow: pureParts, pure: true},
+	{dir: "replication/md", allow: append([]string{"replication/checksum"}, pureParts...), pure: true},
 	{dir: "replication/internal/session", pure: true},
 	{dir: "replication/internal/transfer", allow: append([]string{"replication/internal/syncrate"}, pureParts...), pure: true},
 	{dir: "replication/internal/lineage", allow: append([]string{"replication/internal/lostdisk", "replication/internal/nodes"}, pureParts...), pure: true},

@@ -69,6 +69,9 @@ const (
 	// FFWriteIntent is urbd's own: the sender knows P_WRITE_INTENT.
 	FFWriteIntent = 1 << 17
 
+	// FFSums is urbd's own, at any level: the sender knows DDSFHasSums and DDSFKeepsSize.
+	FFSums = 1 << 11
+
 	// Features84 is what the 8.4.11 kernel offers.
 	Features84 = FFTrim | FFThinResync | FFWSame | FFWZeroes
 )

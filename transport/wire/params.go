@@ -185,6 +185,13 @@ const (
 
 	// DDSFNewDisk is urbd's own. The sender's disk is new, so its size is not one that the volume has ever had.
 	DDSFNewDisk = 1 << 15
+
+	// These two are urbd's own, with FFSums.
+	DDSFHasSums   = 1 << 14 // The sender's disk keeps room for checksums, and gives them up rather than be too small.
+	DDSFKeepsSize = 1 << 13 // The sender has or uses data in the whole of its present size, and refuses a smaller disk.
+
+	// DDSFOfSender are the flags that describe the sender, and not a resize. They are never passed on.
+	DDSFOfSender = DDSFNewDisk | DDSFHasSums | DDSFKeepsSize
 )
 
 // Sizes is struct p_sizes. Limits travels with FFWSame only.

@@ -6,10 +6,12 @@ import (
 
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/bitmap"
+	"github.com/urbd/urbd/replication/checksum"
 	"github.com/urbd/urbd/replication/disk"
 	"github.com/urbd/urbd/replication/engine"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/md/mdfile"
+	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/ublk/uring"
 )
 
@@ -26,6 +28,7 @@ type Backing struct {
 	MD         *mdfile.File
 	Attach     *replication.Attach
 	Applied    mdfile.Applied // What the replay of a crashed Primary's activity log has done.
+	Sums       *checksum.Plan // It is nil while the disk has no checksums.
 
 	place  Place
 	memory []*uring.Mem
@@ -38,6 +41,7 @@ type Place struct {
 	Meta      string       // The path of the meta-data device, or "" for internal meta data.
 	Placement md.Placement // Where on their device the meta data are.
 	Node      int          // This node's node-id.
+	Needed    unit.Sector  // The size of the running volume, which checksums must leave it. It may be 0.
 	ReadOnly  bool
 	Unlocked  bool // The memory is not locked. Tests without privileges set this.
 
@@ -97,6 +101,9 @@ func OpenBacking(p Place, conf replication.DiskConf) (b *Backing, err error) {
 		if b.Applied, err = b.MD.ApplyAL(); err != nil {
 			return b, fmt.Errorf("apply the activity log of %s: %w", b.Meta.Path(), err)
 		}
+		if err = b.planSums(&conf); err != nil {
+			return b, err
+		}
 	}
 	return b, b.load(p, conf)
 }
@@ -140,6 +147,9 @@ func (b *Backing) load(p Place, conf replication.DiskConf) error {
 		return err
 	}
 	size := b.usable(b.MD.Layout)
+	if b.Sums != nil {
+		size = unit.SectorsOf(b.Sums.Area.Start)
+	}
 	if err := b.MD.Super.CheckShrink(size, conf.DiskSize); err != nil {
 		return err
 	}

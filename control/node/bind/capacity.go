@@ -4,15 +4,16 @@ import (
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/actlog"
 	"github.com/urbd/urbd/replication/md"
+	"github.com/urbd/urbd/replication/md/mdfile"
 	"github.com/urbd/urbd/replication/unit"
 )
 
 // Capacity measures the devices again, and works out where the meta data belong on them if the activity
-// log has the layout ring. size is the volume's present size. If the volume can grow beyond that, Capacity
-// also checks that there is memory for the larger bitmap.
+// log has the layout ring. A disk that wants checksums keeps room for them, unless the volume needs it.
+// If the volume can grow, Capacity also checks that there is memory for the larger bitmap.
 //
 // An error comes from package md, or wraps an errno.
-func (b *Backing) Capacity(ring actlog.Ring, size unit.Sector) (*replication.Capacity, error) {
+func (b *Backing) Capacity(ring actlog.Ring, needs mdfile.Needs) (*replication.Capacity, error) {
 	if err := b.Data.Refresh(); err != nil {
 		return nil, err
 	}
@@ -26,7 +27,10 @@ func (b *Backing) Capacity(ring actlog.Ring, size unit.Sector) (*replication.Cap
 		return nil, err
 	}
 	k := &replication.Capacity{Layout: l, Ring: ring, MaxSize: b.usable(l)}
-	if unit.BitsFor(k.MaxSize) > unit.BitsFor(size) {
+	if area, fits := b.RoomForSums(l, needs); fits {
+		k.MaxSize = unit.SectorsOf(area.Start)
+	}
+	if unit.BitsFor(k.MaxSize) > unit.BitsFor(needs.Used) {
 		err = b.provideForBitmap(k.MaxSize)
 	}
 	return k, err

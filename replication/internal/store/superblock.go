@@ -19,6 +19,15 @@ func (s *Store) Flags() md.Flags { return s.super.Flags }
 // Size returns the volume's size as the superblock has it, or 0 if no size was ever agreed on.
 func (s *Store) Size() unit.Sector { return s.super.EffectiveSize }
 
+// Seal returns the seal of the superblock in memory.
+func (s *Store) Seal() md.Seal { return s.super.Seal }
+
+// ChangeSeal has the superblock written with another seal, and calls then when that is stable or has failed.
+func (s *Store) ChangeSeal(to md.Seal, then func(ok bool)) {
+	s.super.Seal = to
+	s.Sync(then)
+}
+
 // Peer returns the superblock's entry for a node.
 func (s *Store) Peer(node int) md.Peer { return s.super.Peers[node] }
 

@@ -78,11 +78,16 @@ func Create(p Place, sb md.Superblock) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = f.overwrite(func() error {
+	return f.create(f.eraseAnyLabel)
+}
+
+// create does the work of Create. writeLabel writes or erases the label of the checksums.
+func (f *File) create(writeLabel func() error) (*File, error) {
+	err := f.overwrite(func() error {
 		if err := f.zero(f.Layout.Bitmap, f.FreshBitmap()); err != nil {
 			return fmt.Errorf("initializing bitmap: %w", err)
 		}
-		return nil
+		return writeLabel()
 	})
 	if err != nil {
 		return nil, err

@@ -33,6 +33,7 @@ type Options struct {
 
 	Profile lab.Profile // The hardware that disks and links play, such as lab.SSD. Lab.Play changes it.
 
+	Checksums    bool // The disks keep checksums, and so offer a little less.
 	NoTimeouts   bool // The configuration names no time-outs, so the daemons use their own.
 	LastingVotes bool // /var/lib/urbd is on the machine's disk, and not in memory.
 
@@ -73,7 +74,11 @@ func New(t testing.TB, o Options) *Cluster {
 			n.mountLastingVotes(lasting)
 		}
 		n.Boot()
-		if !slices.Contains(o.Diskless, n.Name) {
+		switch {
+		case slices.Contains(o.Diskless, n.Name):
+		case o.Checksums:
+			n.Run("urbdadm", "create-md", "--force", "--checksums", "all")
+		default:
 			n.Run("urbdadm", "create-md", "--force", "all")
 		}
 	})

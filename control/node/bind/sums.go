@@ -1,0 +1,48 @@
+package bind
+
+import (
+	"fmt"
+	"math/rand/v2"
+
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/checksum"
+	"github.com/urbd/urbd/replication/md"
+	"github.com/urbd/urbd/replication/md/mdfile"
+	"github.com/urbd/urbd/replication/unit"
+)
+
+// WhyNoSums returns the reason why the disk cannot have checksums however large it is, or "".
+func (b *Backing) WhyNoSums() string {
+	switch l := b.Data.Limits(); {
+	case b.Data != b.Meta:
+		return "its meta data are on another device"
+	case b.MD.Super.Version != md.V09:
+		return "its meta data have the format v08"
+	case l.DAX: // Kernel DRBD would write to it without breaking the seal.
+		return "it is persistent memory (DAX)"
+	case l.LogicalBlock > checksum.BlockBytes:
+		return fmt.Sprintf("its sectors have %d bytes, and a checksum covers %d", l.LogicalBlock, checksum.BlockBytes)
+	}
+	return ""
+}
+
+// planSums decides which checksums the disk is attached with.
+func (b *Backing) planSums(conf *replication.DiskConf) (err error) {
+	asked := []unit.Sector{conf.DiskSize, b.place.Needed}
+	if b.WhyNoSums() != "" {
+		asked = append(asked, b.MD.Layout.MaxData)
+	}
+	if b.Sums, err = b.MD.PlanSums(rand.Uint64(), asked...); err != nil {
+		return fmt.Errorf("store the seal of the checksums on %s: %w", b.Meta.Path(), err)
+	}
+	return nil
+}
+
+// RoomForSums returns the area that checksums would have beside meta data with the layout l. It returns false if the
+// disk wants none, or cannot have them.
+func (b *Backing) RoomForSums(l md.Layout, needs mdfile.Needs) (checksum.Area, bool) {
+	if b.MD.Super.Seal == md.NoSeal || b.WhyNoSums() != "" {
+		return checksum.Area{}, false
+	}
+	return mdfile.SumsArea(b.MD.Super.Version, l, needs)
+}

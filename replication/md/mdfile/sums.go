@@ -1,0 +1,128 @@
+package mdfile
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/urbd/urbd/replication/checksum"
+	"github.com/urbd/urbd/replication/md"
+	"github.com/urbd/urbd/replication/unit"
+)
+
+// This file decides whether a disk has checksums, and keeps their label and their seal in step.
+//
+// A disk wants checksums if its superblock has a seal, or if a label lies beyond the agreed size. It has them if their
+// area leaves the volume all that it needs. The stored ones count only if label and superblock have the same seal.
+
+// Needs says how much of a disk its volume needs.
+type Needs struct {
+	Used unit.Sector // The agreed size.
+
+	// Asked are further sizes, such as the option size. One that the disk cannot hold even without checksums is ignored.
+	Asked []unit.Sector
+}
+
+// SumsArea returns where meta data with the layout l leave room for checksums. It returns false if they are external
+// or of version 8, or if the volume needs that room.
+func SumsArea(v md.Version, l md.Layout, n Needs) (checksum.Area, bool) {
+	if isInternal := l.Bitmap < l.Superblock; v != md.V09 || !isInternal {
+		return checksum.Area{}, false
+	}
+	area, ok := checksum.AreaBelow(l.Bitmap)
+	left := unit.SectorsOf(area.Start)
+	needsArea := func(size unit.Sector) bool { return size > left && size <= l.MaxData }
+	return area, ok && n.Used <= left && !slices.ContainsFunc(n.Asked, needsArea)
+}
+
+// CreateWithSums is Create for a disk that is to have checksums, with a seal that is made of random. isBlank says that
+// the disk has no data that will stay. If the checksums do not fit beside needs, the disk gets them when it has grown.
+func CreateWithSums(p Place, sb md.Superblock, needs unit.Sector, isBlank bool, random uint64) (*File, error) {
+	f, err := newFile(p, sb)
+	if err != nil {
+		return nil, err
+	}
+	if _, ok := SumsArea(sb.Version, f.Layout, Needs{}); !ok {
+		return Create(p, sb)
+	}
+	area, fits := SumsArea(sb.Version, f.Layout, Needs{Used: max(needs, sb.EffectiveSize)})
+	if !fits {
+		f.Super.Seal = md.SealWanted
+		return f.create(f.eraseAnyLabel)
+	}
+	f.Super.Seal = md.DrawSeal(random)
+	return f.create(func() error {
+		block := make([]byte, checksum.BlockBytes)
+		checksum.Label{Seal: uint64(f.Super.Seal), IsBlank: isBlank}.Encode(area, block)
+		return f.put(block, area.LabelAt())
+	})
+}
+
+// PlanSums decides at an attach which checksums the disk has, and returns nil for none. The volume then must not be
+// larger than the start of their area. asked is as in Needs, and a new seal is made of random.
+//
+// If the seal changes, PlanSums stores the superblock. So no data are written under a seal that no longer holds.
+func (f *File) PlanSums(random uint64, asked ...unit.Sector) (*checksum.Plan, error) {
+	needs := Needs{Used: f.Super.EffectiveSize, Asked: asked}
+	if needs.Used == 0 && !f.Super.Seal.IsDrawn() { // The disk was never attached, and may have data anywhere.
+		needs.Used = f.Layout.MaxData
+	}
+	_, label, hasLabel := f.label(needs.Used)
+	if f.Super.Version != md.V09 || f.Super.Seal == md.NoSeal && !hasLabel {
+		return nil, nil
+	}
+	area, fits := SumsArea(f.Super.Version, f.Layout, needs)
+	switch {
+	case !fits && f.Super.Seal == md.SealWanted:
+		return nil, nil
+	case !fits:
+		f.Super.Seal = md.SealWanted
+		return nil, f.Store()
+	case hasLabel && f.Super.Seal.IsDrawn() && md.Seal(label.Seal) == f.Super.Seal:
+		return &checksum.Plan{Area: area, Label: label}, nil
+	}
+	f.Super.Seal = md.DrawSeal(random)
+	return NewSums(area, f.Super.Seal), f.Store()
+}
+
+// NewSums returns the plan of checksums that begin anew under a seal that was just drawn.
+func NewSums(area checksum.Area, seal md.Seal) *checksum.Plan {
+	return &checksum.Plan{Area: area, Label: checksum.Label{Seal: uint64(seal)}, IsNew: true}
+}
+
+// WantsSums reports whether the disk has checksums, or gets them as soon as it has the room.
+func (f *File) WantsSums() bool {
+	_, _, hasLabel := f.label(f.Super.EffectiveSize)
+	return f.Super.Seal != md.NoSeal || hasLabel && f.Super.EffectiveSize != 0
+}
+
+// label reads the label, if its area lies beyond a volume of the given size. A label that cannot be read counts as none.
+// Meta data of version 8 may have one too, from before their conversion.
+func (f *File) label(size unit.Sector) (area checksum.Area, label checksum.Label, ok bool) {
+	if area, ok = SumsArea(md.V09, f.Layout, Needs{Used: size}); !ok {
+		return area, label, false
+	}
+	block := make([]byte, checksum.BlockBytes)
+	if _, err := f.Device.ReadAt(block, int64(area.LabelAt())); err != nil {
+		return area, label, false
+	}
+	label, ok = checksum.DecodeLabel(area, block)
+	return area, label, ok
+}
+
+// EraseLabel erases the label for good, unless it has become a part of a volume of the given size.
+func (f *File) EraseLabel(size unit.Sector) error {
+	area, _, ok := f.label(size)
+	if !ok {
+		return nil
+	}
+	if err := f.put(make([]byte, checksum.BlockBytes), area.LabelAt()); err != nil {
+		return err
+	}
+	if err := f.Device.Sync(); err != nil {
+		return fmt.Errorf("syncing the erased label of the checksums: %w", err)
+	}
+	return nil
+}
+
+// eraseAnyLabel is for fresh meta data, which must not inherit the checksums of earlier ones.
+func (f *File) eraseAnyLabel() error { return f.EraseLabel(f.Super.EffectiveSize) }

@@ -1,0 +1,111 @@
+package replication
+
+import (
+	"fmt"
+
+	"github.com/urbd/urbd/replication/md"
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/unit"
+	"github.com/urbd/urbd/transport/wire"
+)
+
+// This file has the little that the core knows of stored checksums, which belong to the shell. It stores their seal,
+// and it notices when a peer needs the room that they take. The volume never grows beyond what the shell lets the disk
+// offer, so data and checksums cannot overlap.
+
+// changeSeal stores another seal, and takes what the disk offers with that seal.
+func (d *Device) changeSeal(cmd *Command) {
+	k := cmd.Capacity
+	offersLess := k != nil && k.MaxSize < d.maxSize
+	switch {
+	case !d.attached():
+		d.c.reply(cmd.ID, state.SSNoLocalDisk, "")
+		return
+	case k != nil && k.MaxSize < d.size:
+		d.c.reply(cmd.ID, errImplicitShrink, fmt.Sprintf("%d sectors are in use, and checksums would leave %d", d.size, k.MaxSize))
+		return
+	case d.store.IsMoving(), k != nil && k.Layout != d.store.Layout(),
+		offersLess && (d.beingResized() || k.MaxSize < d.store.Size()): // We may have voted with the room that we had.
+		d.c.reply(cmd.ID, state.SSInTransientState, "a resize is under way")
+		return
+	}
+	if k != nil {
+		d.maxSize = k.MaxSize
+	}
+	d.store.ChangeSeal(cmd.Seal, d.c.replyWhenStored(cmd, state.SSSuccess))
+	for _, p := range d.peerDevices() {
+		switch {
+		case !offersLess || p == nil || !p.introduced || !p.conn.usable():
+		case p.established():
+			p.sendSizes(false, 0)
+		case p.conn.usesTransactions() && !p.conn.link.joined:
+			p.conn.connectAnew("the disk has got checksums during the handshake: connecting anew")
+		}
+	}
+}
+
+// keepsRoomForSums reports whether the volume could be larger if the shell gave up the checksums of our disk.
+func (d *Device) keepsRoomForSums() bool {
+	return d.c.cfg.AskSize && d.attached() && d.pinned == 0 && d.store.Seal() != md.NoSeal && d.maxSize < d.store.Layout().MaxData
+}
+
+// promisesRoomOfSums reports whether we offer the peer the room of our checksums too. A peer that does not know of
+// checksums would refuse a smaller disk for good. Only a new disk does that, because the volume may grow by it.
+func (p *PeerDevice) promisesRoomOfSums() bool {
+	return !p.conn.knowsSums() && p.dev.keepsRoomForSums() && p.dev.hasNewDisk()
+}
+
+// offer returns the room that P_SIZES tells the peer.
+func (p *PeerDevice) offer() unit.Sector {
+	if p.promisesRoomOfSums() {
+		return p.dev.store.Layout().MaxData
+	}
+	return p.dev.offer()
+}
+
+// flagsAboutSums returns what P_SIZES tells the peer so that the right disk gives up its checksums.
+func (p *PeerDevice) flagsAboutSums() (dds uint16) {
+	d := p.dev
+	if !p.conn.knowsSums() {
+		return 0
+	}
+	if d.keepsRoomForSums() {
+		dds |= wire.DDSFHasSums
+	}
+	if d.disk >= state.Outdated || d.c.role == state.Primary {
+		dds |= wire.DDSFKeepsSize
+	}
+	return dds
+}
+
+func (p *PeerDevice) saysItHasSums(s *wire.Sizes) bool {
+	return p.conn.knowsSums() && s.DDSFlags&wire.DDSFHasSums != 0
+}
+
+// needsRoomOfSums reports whether the peer that has sent s needs more than our disk offers beside its checksums.
+//
+// They also go if that is not enough. The peer tries again for as long as we have them, and only then refuses us for good.
+func (p *PeerDevice) needsRoomOfSums(s *wire.Sizes) bool {
+	d := p.dev
+	if !d.keepsRoomForSums() {
+		return false
+	}
+	var needed unit.Sector
+	whole := d.store.Layout().MaxData
+	switch {
+	case p.conn.knowsSums() && s.DDSFlags&wire.DDSFKeepsSize != 0:
+		needed = s.CSize
+	case p.promisesRoomOfSums():
+		needed = min(max(s.DSize, s.CSize), whole)
+	case d.hasNewDisk() && d.sizeOfUsedDisks() == 0 && !p.saysItHasSums(s) && s.DSize != 0 && s.CSize <= whole:
+		needed = s.CSize // The peer's new meta data may lie behind data that fill its disk, and that are to be adopted.
+	}
+	return needed > d.maxSize && minNonZero(needed, minNonZero(d.conf.DiskSize, s.USize)) > d.maxSize
+}
+
+// giveWayForPeer asks the shell to give up the checksums, and connects anew when it has had the time for that.
+func (p *PeerDevice) giveWayForPeer() {
+	c := p.dev.c
+	c.out.Resize = append(c.out.Resize, Resize{Vol: int(p.dev.vol), TooSmall: true})
+	p.conn.endForMisfit(misfit{objection: objection{state.CauseAnew, "The peer needs the room that our disk keeps for checksums"}, mayGrow: true})
+}
