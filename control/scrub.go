@@ -18,7 +18,7 @@ type Scrubs struct {
 	Latest *Scrub `json:"latest,omitempty"`
 	// Complete is the last scrub that has compared every block on all configured disks.
 	Complete *Scrub `json:"complete,omitempty"`
-	// Errand is the last --undo or --give-up.
+	// Errand is the last --undo, --bring-back or --give-up.
 	Errand *Scrub `json:"errand,omitempty"`
 }
 
@@ -45,6 +45,16 @@ type ScrubOptions struct {
 
 	Undo   uint64      `json:"undo,omitempty"`    // The ID of the scrub whose repairs are taken back.
 	GiveUp *ScrubPlace `json:"give-up,omitempty"` // The block that is written with zeroes if no good disk can read it.
+
+	// BringBack is a block that a resync has saved. Undo is the ID of that resync then, which 0.4 finds no files for.
+	BringBack *ScrubBringBack `json:"bring-back,omitempty"`
+}
+
+// ScrubBringBack names a block that the resync after a crash has saved.
+type ScrubBringBack struct {
+	ScrubPlace
+	Node       uint8 `json:"node"`                  // The node that has saved its own copy.
+	IsReversed bool  `json:"is-reversed,omitempty"` // The copy of the resync's source comes back.
 }
 
 // ScrubPlace is a byte of a resource.

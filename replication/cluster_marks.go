@@ -267,13 +267,15 @@ func (p *PeerDevice) marks() store.Marks { return p.dev.store.Marks(p.slot) }
 
 // slotBits sets the bits of a bitmap that a peer sends.
 type slotBits struct {
-	store *store.Store
-	slot  int
+	dev  *Device
+	slot int
 }
 
 func (s slotBits) SetBits(from, end unit.Bit) {
-	s.store.Mark(s.slot, from, min(end, s.store.Bits()))
-	s.store.MakeRoom()
+	d := s.dev
+	d.store.Mark(s.slot, from, min(end, d.store.Bits()))
+	d.store.MakeRoom()
+	d.guesses.MarkedByPeer(s.slot, from, end)
 }
 
 // mayDiffer reports whether a third node's write to a block under verify may have reached only one of the two

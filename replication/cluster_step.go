@@ -76,6 +76,7 @@ func (d *Device) runVolumeRules() {
 		p.trustFollower()
 		p.forgetIfEqual()
 		p.expireChoice()
+		p.expireGuesses()
 		p.reviewWithholding()
 	}
 	d.leaveHungDisks()

@@ -141,6 +141,9 @@ func (n *Connection) verifiesRanges() bool { return n.has(wire.FFRanges) }
 // takes such a request for an ordinary one. A kernel logs a failed assertion if a digest has another length.
 func (n *Connection) toleratesStandIn() bool { return n.keepsFindings() }
 
+// tellsGuesses reports whether the peer knows P_RS_GUESSED; see resync_guesses.go.
+func (n *Connection) tellsGuesses() bool { return n.has(wire.FFGuesses) }
+
 // answersLooks reports whether the peer knows P_LOOK, so that a bad sector can be mended beside it. As the target of a
 // resync, such a peer also asks again for a block that we could not read.
 func (n *Connection) answersLooks() bool { return n.has(wire.FFLooks) }

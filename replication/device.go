@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/urbd/urbd/replication/internal/badblocks"
+	"github.com/urbd/urbd/replication/internal/guessed"
 	"github.com/urbd/urbd/replication/internal/interval"
 	"github.com/urbd/urbd/replication/internal/lineage"
 	"github.com/urbd/urbd/replication/internal/nodes"
@@ -41,11 +42,15 @@ type Device struct {
 	foldTarget    *Request  // The request that represents the folded writes of the open epoch, or is going to.
 	local         uint32    // How many data I/Os are in flight on the backing device.
 
-	size     unit.Sector      // The present size of the replicated device, or 0 if it is not known.
-	userSize unit.Sector      // The agreed value of the size option.
-	lineage  lineage.Lineage  // The data generations: ours, the peers', and the one that applications see.
-	grewFrom unit.Sector      // The size before the volume last grew.
-	crashed  bool             // The in-memory CRASHED_PRIMARY flag.
+	size     unit.Sector     // The present size of the replicated device, or 0 if it is not known.
+	userSize unit.Sector     // The agreed value of the size option.
+	lineage  lineage.Lineage // The data generations: ours, the peers', and the one that applications see.
+	grewFrom unit.Sector     // The size before the volume last grew.
+	crashed  bool            // The in-memory CRASHED_PRIMARY flag.
+
+	guesses       guessed.Marks // The bits that only a crash has set.
+	isBeingFilled bool          // The disk is new, and has not ended its first resync. So it has no block that is worth saving.
+
 	replayed bool             // The bits come from the activity log of a Primary that lost its disk but did not crash.
 	before   *beforePromotion // The volume's state before a promotion that can still be undone.
 	usedDisk bool             // We have had a disk since we became Primary.

@@ -77,6 +77,7 @@ func (d *Device) adoptDisk(cmd *Command) {
 		}
 	}
 	d.applyFullSync()
+	d.findGuesses()
 	d.checkTallyAtAttach()
 	d.negotiated, d.negPeer = d.diskByFlags()
 	if !c.inUse() && !c.isCluster() && (d.lineage.LacksWrites() || d.isBehindPeer()) {

@@ -106,6 +106,10 @@ type DiskIO struct {
 	ID       IOID
 
 	Reading look.Reading // For a read: how the stored checksums are treated. The answer is in EvDiskDone.Check.
+
+	// Guessed has a bit for each piece of a resync's write that only a crash has marked; see PieceSize. The disk may have the
+	// only good copy there, so the shell saves what the write would change. Such a write has at most 1 MiB.
+	Guessed uint64
 }
 
 // Outbound is one packet to a peer. The shell copies Packet before the next Step. Buf holds the

@@ -58,6 +58,7 @@ func (d *Device) allotSlot(p *PeerDevice, showsDisk bool) {
 	if d.disk > state.Attaching {
 		p.lastMarkedAt = d.place.stamp.At                                                  // The bits that the slot has may be for any write that our stamp counts.
 		p.dirtyInSameGeneration = d.c.isCluster() && p.weight() > 0 && p.gen().Bitmap == 0 // As after an attach.
+		p.findGuesses()
 	}
 	switch first, _ := d.store.FirstDay(); {
 	case had && d.store.OwesFullSync(node) && d.disk != state.Attaching:

@@ -232,6 +232,10 @@ func (p *PeerDevice) setOutOfSync(from, n unit.Sector) uint64 {
 	if newly > 0 && p.repl.Syncing() {
 		p.rs.Marked(first)
 	}
+	if d.guesses.Any(p.slot) {
+		first, end = unit.Inward(from, min(n, d.size-from), d.size) // The rest of a block that is written in part may have rotted.
+		d.guesses.Written(p.slot, first, end)
+	}
 	return newly
 }
 

@@ -134,6 +134,8 @@ func (c *Core) handlePacket(ev *Event) {
 		handler = (*Core).onFound
 	} else if code == wire.PRSKept && n.keepsFindings() {
 		handler = (*Core).onRSKept
+	} else if code == wire.PRSGuessed && n.tellsGuesses() {
+		handler = (*Core).onRSGuessed
 	} else if code == wire.PLook && n.answersLooks() {
 		handler = (*Core).onLook
 	} else if code == wire.PLookReply && n.answersLooks() {

@@ -111,9 +111,13 @@ func (c *Core) tryPeerReq(r *peerReq) bool {
 	}
 	io := DiskIO{Vol: d.vol, Op: r.op, Sector: r.sector, Bytes: r.bytes, ID: makeID(idPeerReq, 0, r.gen, r.idx)}
 	io.FUA = r.flags&wire.DPFUA != 0 && d.limits.VolatileCache
-	if r.op == OpWrite {
+	io.Guessed = r.guessed
+	switch {
+	case r.op == OpWrite:
 		io.Buf = BufRef{BufPeer, d.vol, uint32(r.buf)}
-	} else {
+	case r.kind == prRSWrite:
+		r.p.clearing(&io)
+	default:
 		io.Op, io.MayUnmap = d.conf.discardBy(r.op, r.flags&wire.DPDiscard != 0)
 	}
 	c.out.Disk = append(c.out.Disk, io)
@@ -334,6 +338,7 @@ func (c *Core) replyData(r *peerReq) {
 	if r.kind == prRSRead {
 		code = wire.PRSDataReply
 		p.traffic.Sent(r.span())
+		r.tellGuesses()
 	}
 	o := p.sendOn(wire.Data, code)
 	o.ID = makeID(idPeerSent, 0, r.gen, r.idx)

@@ -189,6 +189,7 @@ func (c *Core) resyncReply(p *PeerDevice, ev *Event, bytes uint32, op Op) error 
 	p.noteSourcePosition()
 	c.releasePeerReq(r)
 	r.kind, r.op, r.buf = prRSWrite, op, ev.Buf
+	r.guessed = r.guessesOfAnswer()
 	r.wantAL = mustLog && d.needsAL()
 	ev.Buf = 0
 	p.unacked++

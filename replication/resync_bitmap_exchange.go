@@ -43,6 +43,7 @@ func (p *PeerDevice) markUnanswered() (found bool) {
 func (p *PeerDevice) sendBitmap(then func()) {
 	d, l := p.dev, p.conn.level()
 	p.markChosenFindings()
+	d.guesses.Share()
 	p.send = bitmapSender{active: true, codec: wire.NewBitmapSender(d.bits(), p.conn.net.UseRLE, l),
 		mem: make([]byte, chunksInFlight*wire.MaxPacket), then: then}
 	p.pumpBitmap()
@@ -94,9 +95,10 @@ func (c *Core) onBitmap(n *Connection, p *PeerDevice, ev *Event) error {
 		return nil // The loss of our disk has ended the exchange, and this may be the rest of a bitmap.
 	}
 	if !p.recv.active {
+		d.noteIfDiskIsNew()
 		p.recv = bitmapReceiver{active: true, codec: wire.NewBitmapReceiver(d.bits(), n.level())}
 	}
-	done, err := p.recv.codec.Take(ev.Packet, slotBits{d.store, p.slot})
+	done, err := p.recv.codec.Take(ev.Packet, slotBits{d, p.slot})
 	if err != nil {
 		return err
 	}

@@ -233,6 +233,7 @@ func (c *Core) serveResync(r *peerReq, ev *Event) {
 	case r.thin && ev.Zero:
 		p.unacked--
 		p.traffic.Sent(r.span())
+		r.tellGuesses()
 		p.sendDeallocated(r)
 		c.putPeerReq(r)
 		return
@@ -275,7 +276,7 @@ func (c *Core) alreadyInSync(r *peerReq) {
 // maxDiscardRun is the size of the largest merged discard, in bytes.
 const maxDiscardRun = 128 << 20
 
-func (r *peerReq) mergeable() bool { return r.kind == prRSWrite && r.op == OpDiscard }
+func (r *peerReq) mergeable() bool { return r.kind == prRSWrite && r.op == OpDiscard && r.guessed == 0 }
 
 // queueDiscard queues a discard that is ready for the disk, and submits it at once if the disk has no other.
 func (d *Device) queueDiscard(r *peerReq) {

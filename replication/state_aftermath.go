@@ -74,6 +74,7 @@ func (p *PeerDevice) afterInPair(m *peerDeviceChange) {
 		d.peerResized(p)
 	}
 	p.expireChoice()
+	p.expireGuesses()
 	p.followLostSource(m)
 	p.noteLastGoodPeer(m)
 	if m.was.Disk == state.UpToDate && m.is.Disk.HasData() && m.is.Disk < state.UpToDate {

@@ -186,7 +186,7 @@ func (r *resource) peers() engine.Peers {
 func (r *resource) features(p *dialPlan) uint32 {
 	all := uint32(wire.Features84 | wire.FF2PCV2 | wire.FFStanding | wire.FFSplit | wire.FFTally | wire.FFLeftBehind | wire.FFFindings | wire.FFRanges | wire.FFLooks)
 	all |= wire.FFWriteIntent
-	all |= wire.FFSums
+	all |= wire.FFSums | wire.FFGuesses
 	if r.n.keepsVotes() {
 		all |= wire.FFRecord | wire.FFCounters
 	}

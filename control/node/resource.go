@@ -14,6 +14,7 @@ import (
 	"github.com/urbd/urbd/control/node/internal/frontend"
 	"github.com/urbd/urbd/internal/backup/unfinished"
 	"github.com/urbd/urbd/internal/scrub"
+	"github.com/urbd/urbd/internal/scrub/rescued"
 	"github.com/urbd/urbd/internal/view/views"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/engine"
@@ -59,6 +60,7 @@ type resource struct {
 	mends        mends
 	mendLoopOnce sync.Once
 	scrubs       *scrub.Keeper
+	rescued      *rescued.Saver
 	restores     *unfinished.Keeper
 
 	mu               sync.Mutex // It guards the fields from here to sealChanged.
@@ -146,6 +148,7 @@ func (n *Node) newResource(name string) *resource {
 	r.loadVerifies()
 	r.scrubs = scrub.NewKeeper(scrubbedResource{r}, r.log)
 	r.spawn(func() { r.scrubs.Run(r.life) })
+	r.rescued = rescued.NewSaver(r.life, r.rescuedDir, r.log)
 	r.startRestoreKeeper()
 	r.spawn(r.reconcileLoop)
 	return r

@@ -14,6 +14,7 @@ import (
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/scrub"
 	"github.com/urbd/urbd/internal/scrub/mend"
+	"github.com/urbd/urbd/internal/scrub/rescued"
 	"github.com/urbd/urbd/internal/scrub/scrubbed"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/engine"
@@ -72,7 +73,23 @@ func (r *resource) noteForScrubs(t replication.Transition) {
 		}
 	case replication.StRole, replication.StPeerRole, replication.StDisk, replication.StPeerDisk, replication.StRepl, replication.StSize:
 		r.scrubs.Wake()
+	case replication.StSyncDone:
+		r.rescued.EndResync()
 	}
+}
+
+func (r *resource) rescuedDir() string { return rescued.Dir(scrubbed.Dir(r.n.cfg.VarLib, r.name())) }
+
+// saveOverwritten saves the blocks that the resync after a crash is about to change.
+func (r *resource) saveOverwritten(self uint8, vol uint16, changes []engine.Overwritten) {
+	if !r.n.keepsVotes() {
+		return // The daemon stores nothing.
+	}
+	var blocks []scrubbed.Block
+	for _, c := range changes {
+		blocks = append(blocks, scrubbed.Block{Volume: uint32(vol), Change: mend.Change{Offset: c.Offset, Winner: c.New, Losers: map[uint8][]byte{self: c.Old}}})
+	}
+	r.rescued.Save(blocks)
 }
 
 // scrubbedResource is a scrub.Resource.

@@ -19,6 +19,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/internal/backup/farcopy"
 	"github.com/urbd/urbd/internal/health/logbook"
+	"github.com/urbd/urbd/internal/scrub/rescued"
 )
 
 // Level says how bad something is. Its numbers are the exit codes of monitoring plugins.
@@ -105,6 +106,8 @@ type Context struct {
 	Service *Service
 	// Backup is nil if this node repeats none of the resource.
 	Backup *farcopy.Backup
+	// Rescued is what the resyncs after crashes have saved on this node, the newest first.
+	Rescued []rescued.Summary
 }
 
 // judge collects the findings of one resource.
@@ -147,6 +150,7 @@ func Judge(r *control.Resource, in Context) Report {
 	j.pairRule()
 	j.restore()
 	j.scrubs()
+	j.rescuedBlocks()
 	j.voteFolder()
 	j.configuration()
 	j.promoter()

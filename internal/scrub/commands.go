@@ -21,7 +21,7 @@ func (k *Keeper) Begin(o control.ScrubOptions, anew bool) error {
 	defer k.mu.Unlock()
 	all := k.shown(&view)
 	if all.Errand != nil && all.Errand.State == control.ScrubRunning {
-		return errors.New("an --undo or a --give-up is running. Wait for its end, or end it with --stop")
+		return errors.New("an --undo, a --bring-back or a --give-up is running. Wait for its end, or end it with --stop")
 	}
 	if err := view.checkPrograms(); err != nil {
 		return fmt.Errorf("%w. Upgrade that node, or compare two disks with 'urbdadm verify'", err)

@@ -78,6 +78,8 @@ func (j *job) run(ctx context.Context) {
 		Uint64("offset", j.s.Position.Offset).Msg("scrub running")
 	var err error
 	switch o := j.s.Options; {
+	case o.BringBack != nil:
+		err = j.bringBack(ctx)
 	case o.Undo != 0:
 		err = j.undo(ctx)
 	case o.GiveUp != nil:

@@ -29,6 +29,9 @@ type Keeper struct {
 	mendingAside chan struct{} // It has an element while MendAside runs.
 	mendedAside  atomic.Uint64 // What MendAside has mended since the job's last report.
 
+	pieces   chan Piece  // What a peer has sent of a saved block.
+	isGiving atomic.Bool // A saved block is being read for a peer.
+
 	// These belong to Run.
 	job       *job
 	storedAt  time.Time
@@ -48,7 +51,7 @@ type Keeper struct {
 // NewKeeper returns a keeper that does nothing until Run is called.
 func NewKeeper(res Resource, log zerolog.Logger) *Keeper {
 	return &Keeper{res: res, log: log, due: make(chan struct{}, 1), store: store{log: log, read: recordKind.ReadBytes}, many: manyBlocks, mendingAside: make(chan struct{}, 1),
-		stamps: map[uint32]uint64{}, peers: map[uint8]*control.Scrubs{}, early: map[uint8]*control.Scrub{}}
+		pieces: make(chan Piece, mostPieces), stamps: map[uint32]uint64{}, peers: map[uint8]*control.Scrubs{}, early: map[uint8]*control.Scrub{}}
 }
 
 // Wake says that a role, a disk or the configuration has changed.
@@ -69,6 +72,7 @@ func (k *Keeper) Regreet() {
 
 // Take takes a peer's note. It does not block.
 func (k *Keeper) Take(from uint8, n Note) {
+	k.takeBlockNote(from, n)
 	k.mu.Lock()
 	n.Scrubs = withoutAbsurd(n.Scrubs)
 	merge(&k.known, control.Scrubs{Since: n.Since, Latest: n.Latest, Errand: n.Errand})
@@ -228,7 +232,7 @@ func (k *Keeper) notesFor(peer, self uint8) (notes []Note) {
 	}
 	if since := k.known.Since; !isGreeted || since != 0 && (has.Since == 0 || since < has.Since) {
 		has.Since = since
-		notes = append(notes, Note{control.Scrubs{Since: since}, !isGreeted})
+		notes = append(notes, Note{Scrubs: control.Scrubs{Since: since}, IsHello: !isGreeted})
 	}
 	for slot := range slots {
 		ours, theirs := *slot.in(&k.known), slot.in(has)

@@ -16,6 +16,10 @@ type Note struct {
 	control.Scrubs
 	// IsHello says that the sender has just met the receiver, and wants to be told everything.
 	IsHello bool `json:"is-hello,omitempty"`
+
+	// Wanted asks for a block that the receiver has saved in a resync, and Piece is a part of the answer.
+	Wanted *SavedBlock `json:"wanted,omitempty"`
+	Piece  *Piece      `json:"piece,omitempty"`
 }
 
 // slot names one of the scrubs in a record.
@@ -39,7 +43,9 @@ func slotOf(o control.ScrubOptions) slot {
 	return slotLatest
 }
 
-func isErrand(o control.ScrubOptions) bool { return o.Undo != 0 || o.GiveUp != nil }
+func isErrand(o control.ScrubOptions) bool {
+	return o.Undo != 0 || o.GiveUp != nil || o.BringBack != nil
+}
 
 func overwrites(o control.ScrubOptions) bool { return o.Repair || o.Keep != nil }
 

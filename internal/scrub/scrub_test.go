@@ -238,7 +238,7 @@ func TestEachScrubFitsIntoANote(t *testing.T) {
 	}
 	var all control.Scrubs
 	merge(&all, control.Scrubs{Complete: &s})
-	if text := encode(Note{all, true}); len(text) >= wire.MaxNote || strings.Contains(all.Complete.Why, "\x1b") {
+	if text := encode(Note{Scrubs: all, IsHello: true}); len(text) >= wire.MaxNote || strings.Contains(all.Complete.Why, "\x1b") {
 		t.Errorf("%d bytes: %s", len(text), text)
 	}
 }

@@ -48,6 +48,7 @@ func (e *Engine) start(fx *replication.Effects) {
 		go e.cfg.StoreVote(e, x)
 	}
 	e.leaveDisksBehind(fx.Trace)
+	e.overwrites.followStates(fx.Trace)
 	if e.views != nil {
 		e.views.followStates(fx.Trace)
 	}
@@ -118,6 +119,13 @@ func (e *Engine) submit(d *replication.DiskIO, mem []byte, buf uint32) {
 	id := e.ios.get(io{id: d.ID, vol: v, buf: replication.BufID(buf), sum: d.Sum, zero: d.Zero, findsHole: d.MapOnly,
 		flushes: d.Op == replication.OpFlush, bytes: d.Bytes, begun: e.now})
 	e.watchForStranded()
+	if !e.holdsForSaving(id, v, d, mem) {
+		e.issueBesideViews(id, v, d, mem)
+	}
+}
+
+// issueBesideViews gives an operation to the disk as soon as the open views allow that.
+func (e *Engine) issueBesideViews(id uint64, v *volume, d *replication.DiskIO, mem []byte) {
 	if e.views == nil || !changesData(d.Op) || !e.views.holds(id, v, d, mem) {
 		v.issue(id, d, mem)
 	}

@@ -60,6 +60,10 @@ type Config struct {
 	// disk. It may be nil.
 	Mismatch func(vol uint16, off uint64)
 
+	// SaveOverwritten is called in a goroutine with the blocks that one write of a resync is about to change, although only
+	// a crash has marked them. The write waits for the call, which therefore must not take long. It may be nil.
+	SaveOverwritten func(vol uint16, blocks []Overwritten)
+
 	// Note is called on the engine's thread with what a peer has given to SendNote. It must not block, and may be nil.
 	Note func(from uint8, note []byte)
 
@@ -113,6 +117,8 @@ type reactor struct {
 	scratch  [wire.MaxDigest]byte               // Holds the digest that inspect computes.
 	replies  map[uint64]func(replication.Reply) // Who waits for the answer, by the ID of the command.
 	lastCmd  uint64
+
+	overwrites overwrites
 
 	strandedCheckAt int64 // When checkForStranded is due, or 0.
 

@@ -243,11 +243,12 @@ func (v *volume) giveUp() {
 	lost := &lostDisk{Disk: v.disk, v: v}
 	v.disk = lost
 	v.loseTrack("hangs, and was given up")
+	e.overwrites.dropWrites(v)
 	v.dropSums(lost)
 	e.views.dropWrites(v)
 	d.GiveUp(func(id uint64, mem []byte) {
-		if e.views.isReading(id) {
-			return // A view keeps its memory until its reads have ended.
+		if e.views.isReading(id) || e.overwrites.reads[id] != nil {
+			return // Both keep their memory until their reads have ended.
 		}
 		if e.ios.all[id].hung = e.pool.hang(mem); e.ios.all[id].hung == 0 && renews {
 			if err := q.Renew(mem); err != nil {

@@ -166,6 +166,7 @@ func (e *Engine) release() error {
 		errs = append(errs, guard(c.release))
 	}
 	e.looks.hashing.Wait()
+	e.overwrites.release()
 	if e.pool != nil && !e.hangs() {
 		errs = append(errs, guard(e.pool.close))
 	}

@@ -139,6 +139,8 @@ func (v *volume) DiskDone(id uint64, errno int32) {
 		e.refill()
 	case x.buf != 0:
 		panic("engine: a disk operation took a buffer that nobody waits for")
+	default:
+		e.overwrites.ended(id, errno)
 	}
 	if x.lost != nil {
 		x.lost.closeIfIdle()

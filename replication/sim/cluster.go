@@ -37,7 +37,7 @@ func NewCluster(seed uint64, n int, conf PairConfig) *Cluster {
 		for _, o := range c.Nodes[:i] {
 			l := c.AddLink(o, node)
 			l.eager = seed%3 == 0
-			l.Version, l.Features = 124, wire.Features84|wire.FF2PCV2|wire.FFStanding|wire.FFRecord|wire.FFTally|wire.FFLeftBehind|wire.FFFindings|wire.FFRanges|wire.FFCounters
+			l.Version, l.Features = 124, wire.Features84|wire.FF2PCV2|wire.FFStanding|wire.FFRecord|wire.FFTally|wire.FFLeftBehind|wire.FFFindings|wire.FFRanges|wire.FFGuesses|wire.FFCounters
 			if conf.Sectors > unit.SectorsPerExtent { // Only the first write to a smaller volume could miss the activity log.
 				l.Features |= wire.FFWriteIntent
 			}

@@ -77,6 +77,9 @@ func (d *digest) effects(now int64, node uint8, fx *replication.Effects) {
 		d.add(uint64(io.Vol), uint64(io.Op), uint64(io.Sector), uint64(io.Bytes), bufWord(io.Buf),
 			flags(io.FUA, io.MayUnmap, io.Zero, io.MapOnly, io.Clear, io.ID != 0))
 		d.name(io.Sum)
+		if io.Guessed != 0 {
+			d.add(io.Guessed)
+		}
 	}
 	for i := range fx.Send {
 		o := &fx.Send[i]

@@ -112,7 +112,7 @@ func Simulate(seed uint64, chapters int, log func(string)) (Coverage, *Failure) 
 func Live(o Options) (l Life) {
 	s := newStory(o)
 	if o.Level >= 124 && o.Seed%10 == 9 {
-		s.Link.other = wire.Level{Version: 101, Features: s.Link.Features & (wire.Features84 | wire.FFFindings | wire.FFRanges)}
+		s.Link.other = wire.Level{Version: 101, Features: s.Link.Features & (wire.Features84 | wire.FFFindings | wire.FFRanges | wire.FFGuesses)}
 	}
 	s.World.Log = o.Log
 	s.World.losses = lossesOf(o)

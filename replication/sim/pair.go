@@ -33,7 +33,7 @@ type PairConfig struct {
 // DefaultPair returns a configuration with one volume of 16 MiB and protocol C.
 func DefaultPair() PairConfig {
 	c := PairConfig{Volumes: 1, Sectors: 32768, MD: md.V09, Slots: 1, Volatile: true, Net: replication.DefaultNetConf(),
-		Disk: replication.DefaultDiskConf(), PeerDev: replication.DefaultPeerDeviceConf(), Level: 101, Features: wire.Features84 | wire.FFFindings | wire.FFRanges}
+		Disk: replication.DefaultDiskConf(), PeerDev: replication.DefaultPeerDeviceConf(), Level: 101, Features: wire.Features84 | wire.FFFindings | wire.FFRanges | wire.FFGuesses}
 	c.Disk.ALExtents = 67
 	c.PeerDev.ResyncRate = 400 << 10
 	c.PeerDev.CMaxRate = 400 << 10

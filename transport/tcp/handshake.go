@@ -132,7 +132,7 @@ func (p *Params) transportFlags() (flags uint32) {
 
 // features84 are the features that count at DRBD 8.4's level. No flag that a release has offered may be added, because that
 // release drops it here, and the two nodes would disagree.
-const features84 = wire.Features84 | wire.FFFindings | wire.FFRanges | wire.FFSums
+const features84 = wire.Features84 | wire.FFFindings | wire.FFRanges | wire.FFSums | wire.FFGuesses
 
 // errPeerBefore04 is no Refused, so that the nodes connect by themselves once the peer is upgraded.
 var errPeerBefore04 = errors.New("the peer runs urbd 0.2 or 0.3, and this release connects to none before 0.4. Upgrade the peer to 0.4")

@@ -110,6 +110,9 @@ const (
 	PLookReply Code = 0x7514
 	// PNote is too. Packet.Bytes is a message from one daemon to another, which the core does not see.
 	PNote Code = 0x7515
+	// PRSGuessed is urbd's own, with FFGuesses. It comes before the answer to a resync request. Packet.BlockID has a bit for
+	// each piece of the range, which is set if only a crash has marked the piece.
+	PRSGuessed Code = 0x7516
 	// PWriteIntent is urbd's own, with FFWriteIntent: a write to the range waits for the sender's activity log.
 	PWriteIntent Code = 0x7520
 

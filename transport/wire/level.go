@@ -63,6 +63,9 @@ const (
 	// FFRanges is urbd's own, at any level: a request of a verify may cover several blocks, and then counts only if they are equal.
 	FFRanges = 1 << 13
 
+	// FFGuesses is urbd's own, at any level: the sender knows P_RS_GUESSED.
+	FFGuesses = 1 << 12
+
 	// FFLooks is urbd's own, at any level: the sender knows P_LOOK, P_LOOK_REPLY and P_NOTE.
 	FFLooks = 1 << 19
 

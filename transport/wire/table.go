@@ -261,6 +261,7 @@ var (
 	absence   = Row{"P_ABSENCE", Control, ScopeConnection, layoutEmpty, 118, 0, FFStanding, true}
 	rsSplit   = Row{"P_RS_SPLIT", Control, ScopeVolume, layoutBlockAck, 0, 0, FFSplit, true}
 	found     = Row{"P_FOUND", Data, ScopeVolume, layoutBlockDesc, 0, 0, FFFindings, true}
+	rsGuessed = Row{"P_RS_GUESSED", Data, ScopeVolume, layoutBlockAck, 0, 0, FFGuesses, true}
 	rsKept    = Row{"P_RS_KEPT", Data, ScopeVolume, layoutBlockDesc, 0, 0, FFFindings, true}
 	look      = Row{"P_LOOK", Data, ScopeVolume, layoutLook, 0, 0, FFLooks, true}
 	lookReply = Row{"P_LOOK_REPLY", Data, ScopeVolume, layoutLook, 0, 0, FFLooks, true}
@@ -292,6 +293,8 @@ func rowOf(c Code) *Row {
 		return &found
 	case PRSKept:
 		return &rsKept
+	case PRSGuessed:
+		return &rsGuessed
 	case PLook:
 		return &look
 	case PLookReply:

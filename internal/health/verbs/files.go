@@ -12,6 +12,7 @@ import (
 	"github.com/urbd/urbd/internal/ondisk/lastknown"
 	"github.com/urbd/urbd/internal/ondisk/verifies"
 	"github.com/urbd/urbd/internal/ondisk/votes"
+	"github.com/urbd/urbd/internal/scrub/rescued"
 	"github.com/urbd/urbd/internal/scrub/scrubbed"
 	"github.com/urbd/urbd/internal/service/servicefile"
 	"github.com/urbd/urbd/internal/stored"
@@ -28,15 +29,22 @@ var (
 	scrubFile   = stored.Kind{Next: "Run 'urbdadm scrub' for the resource, which has the file written anew"}
 )
 
-// damagedFiles returns the refused files of each resource, by its name.
-func damagedFiles(resources []control.Resource) map[string][]error {
-	found := make(chan []error, len(resources))
+// filesOfResource is what the stored files of a resource add to its judgement.
+type filesOfResource struct {
+	damaged []error // The refusals.
+	rescued []rescued.Summary
+}
+
+// storedFiles reads the files of each resource, and returns the results by its name.
+func storedFiles(resources []control.Resource) map[string]filesOfResource {
+	found := make(chan filesOfResource, len(resources))
 	go func() {
 		for i := range resources {
-			found <- stored.Refusals(readFiles(&resources[i])...)
+			saved, damaged := rescued.Summaries(rescued.Dir(scrubbed.Dir(folders.VarLib, resources[i].Name)))
+			found <- filesOfResource{append(stored.Refusals(readFiles(&resources[i])...), damaged...), saved}
 		}
 	}()
-	all, late := map[string][]error{}, time.After(filePatience)
+	all, late := map[string]filesOfResource{}, time.After(filePatience)
 	for i := range resources {
 		select {
 		case all[resources[i].Name] = <-found:

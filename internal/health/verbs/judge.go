@@ -57,13 +57,13 @@ func (c command) judge(names []string, salt string) health.NodeReport {
 		answer.Summary = "The daemon does not answer."
 		return answer
 	}
-	compare, damaged := j.comparer(resources, confErr), damagedFiles(resources)
+	compare, files := j.comparer(resources, confErr), storedFiles(resources)
 	for i := range resources {
 		r, t := &resources[i], j.conf.Local(resources[i].Name)
 		in := health.Context{Node: j.conf.Node, Now: time.Now(), File: compare(r.Name), Service: serviceOf(r.Name), Backup: farcopy.Look(r.Name),
 			PeerDisk:            func(_, peer string, volume uint32) string { return peerDisk(t, peer, volume) },
 			IsPromiseConfigured: func(string) bool { return configuresPromise(t) }}
-		in.DamagedFiles = damaged[r.Name]
+		in.DamagedFiles, in.Rescued = files[r.Name].damaged, files[r.Name].rescued
 		if in.Service != nil {
 			in.Service.IsStarting = j.starting["urbd-promoter@"+r.Name+".service"]
 		}

@@ -114,8 +114,8 @@ func NewFile(dir string, scrub uint64, node uint8) File {
 	return File{filepath.Join(dir, fmt.Sprintf(fileName, scrub, now.UnixNano(), node)), scrub, node, now}
 }
 
-// Append puts a block on stable storage. After an error the file must not be appended to again.
-func (f File) Append(b Block) error {
+// Append puts blocks on stable storage. After an error the file must not be appended to again.
+func (f File) Append(blocks ...Block) error {
 	dir := filepath.Dir(f.Path)
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
@@ -130,10 +130,14 @@ func (f File) Append(b Block) error {
 	end, err := out.Seek(0, io.SeekEnd)
 	if err == nil && end == 0 {
 		_, err = out.Write(binary.BigEndian.AppendUint16([]byte(magic), version))
-		err = errors.Join(err, atomicfile.SyncParents(f.Path, 4)) // Append may have made these folders.
+		err = errors.Join(err, atomicfile.SyncParents(f.Path, 5)) // Append may have made these folders.
 	}
 	if err == nil {
-		_, err = out.Write(b.encode())
+		var records []byte
+		for _, b := range blocks {
+			records = append(records, b.encode()...)
+		}
+		_, err = out.Write(records)
 	}
 	return errors.Join(err, out.Close())
 }

@@ -66,6 +66,8 @@ func percentOf(s *control.Scrub) string { return fmt.Sprintf("%.1f %%", float64(
 func (c *scrubCall) commandFor(o control.ScrubOptions) string {
 	line := "urbdadm scrub " + c.res.Name
 	switch {
+	case o.BringBack != nil:
+		return c.commandToBringBack(*o.BringBack)
 	case o.GiveUp != nil:
 		return fmt.Sprintf("%s/%d --give-up %d", line, o.GiveUp.Volume, o.GiveUp.Offset)
 	case o.Undo != 0:
@@ -239,7 +241,7 @@ func (c *scrubCall) stepToOnePrimary() string {
 	return fmt.Sprintf("Run 'urbdadm primary %s' on one node first.", c.res.Name)
 }
 
-// printErrand says what has become of an --undo or a --give-up, and returns its exit code.
+// printErrand says what has become of an --undo, a --bring-back or a --give-up, and returns its exit code.
 func (c *scrubCall) printErrand(s *control.Scrub) int {
 	o := s.Options
 	switch {
@@ -247,6 +249,8 @@ func (c *scrubCall) printErrand(s *control.Scrub) int {
 		c.say("'%s' is running on %s.", c.commandFor(o), c.name(s.Node))
 	case s.State != control.ScrubFinished:
 		c.say("'%s' is not finished: %s. Then repeat the command.", c.commandFor(o), s.Why)
+	case o.BringBack != nil:
+		return c.printBroughtBack(s)
 	case o.GiveUp != nil && s.Mended > 0:
 		c.say("The block %s is given up: what no disk could read of it has zeroes now.", c.place(*o.GiveUp))
 	case o.GiveUp != nil:
@@ -275,7 +279,8 @@ func (c *scrubCall) listSaved() (failed error) {
 	if err != nil {
 		return err
 	}
-	if len(files) == 0 {
+	hasRescued, failed := c.listRescued()
+	if len(files) == 0 && !hasRescued {
 		c.say("This node has no saved blocks.")
 	}
 	for _, f := range files {

@@ -32,7 +32,7 @@ var scrubVerb = verb.Verb{Name: "scrub", TakesResources: true, UsageCode: exitNo
 		"or --keep. Ctrl-C stops it, and the same command goes on at that place.",
 	Options: []verb.Option{
 		{Name: "repair", Arg: getopt.None, Help: "Overwrite the copies that a majority of all disks outvotes, after saving them."},
-		{Name: "keep", Arg: getopt.Required, Help: "Where the copies differ, take that of this NODE, and save the others. With --undo, bring back this node's copy."},
+		{Name: "keep", Arg: getopt.Required, Help: "Where the copies differ, take that of this NODE, and save the others. With --undo or --bring-back, bring back this node's copy."},
 		{Name: "yes", Arg: getopt.None, Help: "Do not ask, however many blocks differ."},
 		{Name: "restart", Arg: getopt.None, Help: "Begin at the start, and not where the last scrub was stopped."},
 		{Name: "if-due", Arg: getopt.None, Help: "Do nothing if a scrub is under way or has ended within 14 days. This is for a timer."},
@@ -41,7 +41,8 @@ var scrubVerb = verb.Verb{Name: "scrub", TakesResources: true, UsageCode: exitNo
 		{Name: "stop", Arg: getopt.None, Help: "Stop the scrub. The next one goes on at the same place."},
 		{Name: "undo", Arg: getopt.None, Help: "Write back the blocks that the last repair has saved, unless they have been written since."},
 		{Name: "id", Arg: getopt.Required, Help: "With --undo, take back the scrub with this ID, and not the last one."},
-		{Name: "list-saved", Arg: getopt.None, Help: "List the repairs whose blocks this node has saved. With --verbose, list the blocks."},
+		{Name: "list-saved", Arg: getopt.None, Help: "List the repairs and resyncs whose blocks this node has saved. With --verbose, list the blocks."},
+		{Name: "bring-back", Arg: getopt.Required, Help: "Write back the block at this OFFSET in bytes, as this node had it before the resync after a crash."},
 		{Name: "give-up", Arg: getopt.Required, Help: "Write zeroes over the block at this OFFSET in bytes, if no good disk can read it."}},
 	Help: "compare all copies and mend them; exit code 0 is equal or mended, 1 differences remain, 2 not finished"}
 
@@ -51,6 +52,8 @@ const (
 	exitDifferent   = 1
 	exitNotFinished = 2
 )
+
+const blockBytes = 4096
 
 const (
 	scrubPatience    = 15 * time.Second // For how long the command follows a scrub that cannot go on.
@@ -65,6 +68,7 @@ var scrubModes = verb.Modes{
 	"stop":       {},
 	"undo":       {"keep", "id", "yes"},
 	"list-saved": {},
+	"bring-back": {"keep"},
 	"give-up":    {"yes"},
 }
 
@@ -115,11 +119,11 @@ func (c command) scrubMode() (string, error) {
 		return "", errors.New("name a resource, or 'all'")
 	case len(args) > 1 && slices.Contains(args, "all"):
 		return "", errors.New("'all' stands beside other names: leave either out")
-	case !isOne && (mode == "undo" || mode == "give-up" || c.First("keep") != ""):
-		return "", errors.New("--keep, --undo and --give-up are for one resource at a time: name it")
+	case !isOne && (mode == "undo" || mode == "give-up" || mode == "bring-back" || c.First("keep") != ""):
+		return "", errors.New("--keep, --undo, --bring-back and --give-up are for one resource at a time: name it")
 	}
 	for _, arg := range args {
-		if arg != verb.ResourceOf(arg) && (mode != "give-up" || strings.Contains(arg, ":")) {
+		if arg != verb.ResourceOf(arg) && (mode != "give-up" && mode != "bring-back" || strings.Contains(arg, ":")) {
 			return "", fmt.Errorf("a scrub takes all volumes and all nodes of a resource: write '%s' for '%s'", verb.ResourceOf(arg), arg)
 		}
 	}
@@ -233,7 +237,9 @@ func (c *scrubCall) options(mode string) (o control.ScrubOptions, err error) {
 	case "undo":
 		o.Undo, err = c.scrubToUndo()
 	case "give-up":
-		o.GiveUp, err = c.placeToGiveUp()
+		o.GiveUp, err = c.placeBehind("give-up")
+	case "bring-back":
+		return c.blockToBringBack(o.Keep)
 	}
 	return o, err
 }
@@ -262,10 +268,11 @@ func (c *scrubCall) scrubToUndo() (uint64, error) {
 	return 0, fmt.Errorf("no scrub is known to have overwritten a block. 'urbdadm scrub %s --list-saved' lists what this node has saved", c.res.Name)
 }
 
-func (c *scrubCall) placeToGiveUp() (*control.ScrubPlace, error) {
-	offset, err := strconv.ParseUint(c.First("give-up"), 10, 64)
+// placeBehind returns the place that an option with an offset names.
+func (c *scrubCall) placeBehind(option string) (*control.ScrubPlace, error) {
+	offset, err := strconv.ParseUint(c.First(option), 10, 64)
 	if err != nil {
-		return nil, fmt.Errorf("'%s' is no offset. Give it in bytes, as 'urbdadm health' prints it", c.First("give-up"))
+		return nil, fmt.Errorf("'%s' is no offset. Give it in bytes, as 'urbdadm health' prints it", c.First(option))
 	}
 	_, volume, isNamed := strings.Cut(c.Words[0], "/")
 	for _, d := range c.res.Devices {
@@ -273,7 +280,7 @@ func (c *scrubCall) placeToGiveUp() (*control.ScrubPlace, error) {
 			return &control.ScrubPlace{Volume: d.Volume, Offset: offset}, nil
 		}
 	}
-	return nil, fmt.Errorf("name one of its volumes, as in: urbdadm scrub %s/VOLUME --give-up %d", c.res.Name, offset)
+	return nil, fmt.Errorf("name one of its volumes, as in: urbdadm scrub %s/VOLUME --%s %d", c.res.Name, option, offset)
 }
 
 // isAtShell reports whether a person has typed the command, and can be asked.

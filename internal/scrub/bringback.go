@@ -1,0 +1,139 @@
+package scrub
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/scrub/mend"
+	"github.com/urbd/urbd/internal/scrub/rescued"
+	"github.com/urbd/urbd/replication/unit"
+)
+
+// This file has the errand that brings back one block which a resync has saved. The target of that resync has the file,
+// and only the Primary can write, so the Primary may have to ask for the two copies. They come in notes.
+
+const (
+	pieceBytes    = 2048 // So many fit into a note.
+	mostPieces    = 2 * unit.BlockSize / pieceBytes
+	piecePatience = 30 * time.Second
+)
+
+// SavedBlock names a block that a resync has saved.
+type SavedBlock struct {
+	control.ScrubPlace
+	Resync uint64 `json:"resync"`
+}
+
+// Piece is a part of the answer to Note.Wanted. All pieces together are the source's copy, followed by the saved one.
+type Piece struct {
+	Of     SavedBlock `json:"of"`
+	At     int        `json:"at"`
+	Total  int        `json:"total"`
+	Data   []byte     `json:"data,omitempty"`
+	WhyNot string     `json:"why-not,omitempty"`
+}
+
+// bringBack writes one of the two copies, if all disks have the other. Repaired is 1 then, and otherwise Left.
+func (j *job) bringBack(ctx context.Context) error {
+	j.s.Repaired, j.s.Left = 0, 0
+	o := j.s.Options.BringBack
+	wanted := SavedBlock{o.ScrubPlace, j.s.Options.Undo}
+	var both []byte
+	var err error
+	if o.Node == j.view.Self {
+		both, err = aside(ctx, func() ([]byte, error) { return readCopies(j.view.Dir, wanted) })
+	} else {
+		both, err = j.fetchCopies(ctx, o.Node, wanted)
+	}
+	if err != nil {
+		return fmt.Errorf("%s cannot give the saved block: %w", j.view.name(o.Node), err)
+	}
+	present, next := both[:len(both)/2], both[len(both)/2:]
+	if o.IsReversed {
+		present, next = next, present
+	}
+	return insist(ctx, func() error {
+		outcome, err := j.copies(o.Volume).Undo(ctx, mend.Change{Offset: o.Offset, Winner: present, Losers: map[uint8][]byte{o.Node: next}}, o.Node)
+		if outcome == mend.Mended {
+			j.s.Repaired++
+		} else if err == nil {
+			j.s.Left++
+		}
+		return err
+	})
+}
+
+// readCopies returns the source's copy of a block, followed by the saved one.
+func readCopies(scrubs string, wanted SavedBlock) ([]byte, error) {
+	b, _, err := rescued.Find(rescued.Dir(scrubs), wanted.Resync, wanted.ScrubPlace)
+	for _, loser := range b.Losers {
+		return slices.Concat(b.Winner, loser), nil
+	}
+	return nil, cmp.Or(err, rescued.ErrNotSaved)
+}
+
+func (j *job) fetchCopies(ctx context.Context, node uint8, wanted SavedBlock) (both []byte, _ error) {
+	for len(j.k.pieces) > 0 {
+		<-j.k.pieces // An earlier errand has given up on it.
+	}
+	if err := j.k.res.Send(ctx, node, Note{Wanted: &wanted}); err != nil {
+		return nil, err
+	}
+	for limit := time.After(piecePatience); ; {
+		select {
+		case p := <-j.k.pieces:
+			switch {
+			case p.Of != wanted || p.At != len(both):
+			case p.WhyNot != "":
+				return nil, errors.New(p.WhyNot)
+			default:
+				if both = append(both, p.Data...); len(both) == p.Total && p.Total <= 2*unit.BlockSize {
+					return both, nil
+				}
+			}
+		case <-limit:
+			return nil, errors.New("it does not answer. Check it with 'urbdadm health'")
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
+// takeBlockNote takes a note that asks for a saved block, or has a piece of one. It does not block.
+func (k *Keeper) takeBlockNote(from uint8, n Note) {
+	if n.Piece != nil {
+		select {
+		case k.pieces <- *n.Piece:
+		default:
+		}
+	}
+	if n.Wanted != nil && k.isGiving.CompareAndSwap(false, true) { // A file system that hangs gets only one goroutine.
+		go k.giveCopies(from, *n.Wanted)
+	}
+}
+
+func (k *Keeper) giveCopies(to uint8, wanted SavedBlock) {
+	both, err := readCopies(k.res.View().Dir, wanted)
+	k.isGiving.Store(false)
+	ctx, cancel := context.WithTimeout(context.Background(), piecePatience)
+	defer cancel()
+	pieces := []Piece{}
+	if err != nil {
+		why := err.Error()
+		pieces = append(pieces, Piece{Of: wanted, WhyNot: why[:min(len(why), longestWhy)]})
+	}
+	for data := range slices.Chunk(both, pieceBytes) {
+		pieces = append(pieces, Piece{Of: wanted, At: len(pieces) * pieceBytes, Total: len(both), Data: data})
+	}
+	for _, p := range pieces {
+		if err := k.res.Send(ctx, to, Note{Piece: &p}); err != nil {
+			k.log.Debug().Err(err).Msg("a peer did not get the saved block that it has asked for")
+			return
+		}
+	}
+}
