@@ -56,7 +56,7 @@ func bufWord(b replication.BufRef) uint64 {
 func (d *digest) seen(r *look.Result) {
 	d.add(uint64(r.Outcome), uint64(r.Disks), uint64(r.Block), uint64(r.Buf), flags(r.IsOnlyPrimary, r.HasOtherPrimary))
 	for _, c := range r.Copies {
-		d.add(uint64(c.Node), flags(c.IsUnreadable, c.IsHole))
+		d.add(uint64(c.Node), flags(c.IsUnreadable, c.IsHole)|uint64(c.Check)<<8)
 		d.bytes(c.Sum[:])
 	}
 }
@@ -75,7 +75,7 @@ func (d *digest) effects(now int64, node uint8, fx *replication.Effects) {
 		io := &fx.Disk[i]
 		begin(2)
 		d.add(uint64(io.Vol), uint64(io.Op), uint64(io.Sector), uint64(io.Bytes), bufWord(io.Buf),
-			flags(io.FUA, io.MayUnmap, io.Zero, io.MapOnly, io.Clear, io.ID != 0))
+			flags(io.FUA, io.MayUnmap, io.Zero, io.MapOnly, io.Clear, io.ID != 0)|uint64(io.Reading)<<8)
 		d.name(io.Sum)
 		if io.Guessed != 0 {
 			d.add(io.Guessed)
