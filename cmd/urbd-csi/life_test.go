@@ -170,6 +170,17 @@ func TestTheLifeOfVolumes(t *testing.T) {
 		return nil
 	})
 	before := files.stats(alpha).Usage[0].Total
+
+	t.Log("The end of the last pod frees the volume, because a kubelet that shuts its node down waits for nothing else.")
+	s.await("the demotion", func() error { // The call leaves it to the next one if the node lacks quorum for a moment.
+		files.startPod(alpha)
+		files.expect(alpha, "first")
+		_, err := alpha.NodeUnpublishVolume(t.Context(), &csi.NodeUnpublishVolumeRequest{VolumeId: files.id, TargetPath: files.target()})
+		if role := alpha.Run("urbdadm", "role", files.id); err != nil || !strings.HasPrefix(role, "Secondary") {
+			return fmt.Errorf("the node is %s after %v", role, err)
+		}
+		return nil
+	})
 	files.endPod(alpha)
 
 	t.Log("A restored Secret that says 'creating' formats nothing, and the nodes refuse what an overtaken controller asks.")
@@ -244,10 +255,14 @@ func TestTheLifeOfVolumes(t *testing.T) {
 
 var long = flag.Bool("long", false, "run the tests that wait for time-outs of the daemons and of the controller")
 
-func TestFailOverAndRebuilding(t *testing.T) {
+func needLong(t *testing.T) {
 	if !*long {
 		t.Skip("it waits for time-outs; make long JOB=csi runs it")
 	}
+}
+
+func TestLongFailOverAndRebuilding(t *testing.T) {
+	needLong(t)
 	s := newSite(t, 20*time.Second)
 	alpha, beta, gamma := s.nodes[0], s.nodes[1], s.nodes[2]
 	c := s.newClaim("data", "ext4", 16*mib).create()

@@ -29,7 +29,9 @@ import (
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/controller"
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/kube"
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/link"
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
 	"github.com/urbd/urbd/internal/cli/build"
+	witnesslink "github.com/urbd/urbd/internal/witness/link"
 )
 
 var version = build.Current
@@ -40,6 +42,9 @@ const (
 	defaultPort   = 9944
 
 	exitUsage = 2
+
+	// stopNoticeEnv names the file that tells an agent or a daemon that the kubelet stops it, and not a shutdown.
+	stopNoticeEnv = "URBD_STOP_NOTICE"
 )
 
 // A command declares its flags, and returns what runs when they have been read.
@@ -53,6 +58,7 @@ var commands = map[string]command{
 	"agent":      {declare: agentCommand, failure: 1},
 	"controller": {declare: controllerCommand, failure: 1},
 	"health":     {declare: healthCommand, failure: 3},
+	"notice":     {declare: noticeCommand, failure: 1},            // The kubelet runs it before it stops a container.
 	"relay":      {declare: relayCommand, words: 2, failure: 255}, // urbdadm runs it in place of ssh.
 }
 
@@ -92,6 +98,13 @@ func agentCommand(flags *flag.FlagSet) func(context.Context) error {
 	var o agent.Options
 	flags.StringVar(&o.Node, "node", "", "The name of this Node.")
 	flags.Int64Var(&o.ReservePercent, "reserve-percent", 20, "How much of the pool's file system stays free.")
+	flags.StringVar(&o.KubeletDir, "kubelet-dir", "/var/lib/kubelet", "The kubelet's folder.")
+	flags.Func("volume-group", "A volume group of LVM that may get disks. Repeat it for several.", func(name string) error {
+		if o.Groups = append(o.Groups, name); !volume.IsGroup(name) {
+			return errors.New("give the name of a volume group, with up to 60 letters")
+		}
+		return nil
+	})
 	flags.StringVar(&o.NBDHelper, "nbd-helper", "", "For tests without ublk, a program that takes 'attach SOCKET' and prints a block device, or takes 'detach SOCKET'.")
 	socket := flags.String("csi-socket", defaultSocket, "Where the kubelet calls.")
 	address := flags.String("listen", fmt.Sprint(":", defaultPort), "Where the controller calls.")
@@ -105,14 +118,27 @@ func agentCommand(flags *flag.FlagSet) func(context.Context) error {
 		if err != nil {
 			return err
 		}
-		all, ctx := errgroup.WithContext(ctx)
+		serving, stop := context.WithCancel(context.WithoutCancel(ctx))
+		context.AfterFunc(ctx, func() {
+			defer stop()
+			if notice := os.Getenv(stopNoticeEnv); notice != "" {
+				if _, err := os.Stat(notice); err != nil {
+					a.Leave()
+				}
+			}
+		})
 		go a.Upkeep(ctx)
+		all, ctx := errgroup.WithContext(serving)
 		all.Go(func() error { return link.Serve(ctx, *address, *tlsDir, o.Node, a) })
 		all.Go(func() error {
 			return serveCSI(ctx, *socket, log, func() bool { return true }, func(s *grpc.Server) { csi.RegisterNodeServer(s, agent.NodeService{Agent: a}) })
 		})
 		return all.Wait()
 	}
+}
+
+func noticeCommand(*flag.FlagSet) func(context.Context) error {
+	return func(context.Context) error { return os.WriteFile(os.Getenv(stopNoticeEnv), nil, 0o600) }
 }
 
 // clusterFlags declares the flags for the way to the API server and the agents, and returns what goes that way.
@@ -138,6 +164,14 @@ func controllerCommand(flags *flag.FlagSet) func(context.Context) error {
 	connect := clusterFlags(flags, &o)
 	flags.DurationVar(&o.FailOverAfter, "fail-over-after", 5*time.Second, "How long another node has to be able to take a volume over before its pods are deleted.")
 	flags.DurationVar(&o.RebuildAfter, "rebuild-after", 30*time.Minute, "How long a node may be away before it is replaced.")
+	flags.Func("witness", "The HOST[:PORT] of the witness that is the third vote of all volumes with two disks.", func(text string) (err error) {
+		if text == witnesslink.Calls {
+			return errors.New("the nodes have to dial the witness, because each volume has a port of its own. Give its address")
+		}
+		o.Witness, err = witnesslink.ParseAddress(text)
+		return err
+	})
+	flags.StringVar(&o.WitnessTokenFile, "witness-token-file", "/witness/token", "The file with the witness's token.")
 	socket := flags.String("csi-socket", defaultSocket, "Where the sidecars call.")
 	return func(ctx context.Context) error {
 		self, err := os.Hostname()

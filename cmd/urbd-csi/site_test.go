@@ -88,11 +88,12 @@ func certify(t testing.TB, dir string, names ...string) {
 
 // A site is real daemons and agents on three nodes, and a controller in this process.
 type site struct {
-	t       testing.TB
-	dir     string
-	nodes   []*siteNode
-	api     *memoryCluster
-	running *controller.Controller
+	t              testing.TB
+	dir            string
+	nodes          []*siteNode
+	api            *memoryCluster
+	running        *controller.Controller
+	stopController func()
 	csi.ControllerClient
 }
 
@@ -119,24 +120,32 @@ func newSite(t testing.TB, rebuildAfter time.Duration) *site {
 		s.nodes = append(s.nodes, n)
 		s.api.nodes = append(s.api.nodes, decide.Node{Name: n.kubeName(), Topology: n.kubeName(), Address: netip.MustParseAddr(n.Addr)})
 	}
-	options := controller.Options{TLSDir: filepath.Join(s.dir, link.ControllerName), AgentPort: defaultPort, FailOverAfter: time.Second, RebuildAfter: rebuildAfter}
-	log := must(os.Create(filepath.Join(s.dir, "controller.log")))
-	s.running = controller.New(options, s.api, zerolog.New(log).With().Timestamp().Logger())
-	ctx, stop := context.WithCancel(context.Background())
-	ended := make(chan error)
-	go func() {
-		ended <- runController(ctx, s.running, s.socket("controller"), zerolog.New(log), func(ctx context.Context, lead func(context.Context)) { lead(ctx) })
-	}()
+	s.startController(controller.Options{TLSDir: filepath.Join(s.dir, link.ControllerName), AgentPort: defaultPort, FailOverAfter: time.Second, RebuildAfter: rebuildAfter})
 	t.Cleanup(func() {
 		if t.Failed() {
-			t.Logf("the controller:\n%s\nits health:\n%s", must(os.ReadFile(log.Name())), s.health())
+			t.Logf("the controller:\n%s\nits health:\n%s", must(os.ReadFile(s.controllerLog())), s.health())
 		}
-		stop()
-		check(t, <-ended)
+		s.stopController()
 	})
 	s.ControllerClient = csi.NewControllerClient(s.dial("controller"))
 	s.awaitHealth(health.OK)
 	return s
+}
+
+func (s *site) controllerLog() string { return filepath.Join(s.dir, "controller.log") }
+
+func (s *site) startController(options controller.Options) {
+	log := zerolog.New(must(os.OpenFile(s.controllerLog(), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600))).With().Timestamp().Logger()
+	running := controller.New(options, s.api, log)
+	ctx, stop := context.WithCancel(context.Background())
+	ended := make(chan error)
+	go func() {
+		ended <- runController(ctx, running, s.socket("controller"), log, func(ctx context.Context, lead func(context.Context)) { lead(ctx) })
+	}()
+	s.running, s.stopController = running, func() {
+		stop()
+		check(s.t, <-ended)
+	}
 }
 
 func (s *site) socket(name string) string { return filepath.Join(s.dir, name+".sock") }

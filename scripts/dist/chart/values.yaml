@@ -61,6 +61,15 @@ csi:
   enabled: true
   # The kubelet's folder on the nodes. k0s and MicroK8s have another one.
   kubeletDir: /var/lib/kubelet
+  # The volume groups of LVM that classes of your own may name as their volumeGroup. The nodes need the program lvm for them.
+  volumeGroups: []
+  # A witness takes the place of the tie-breaker, so that two nodes are enough.
+  witness:
+    # HOST[:PORT], as for "urbdadm init --witness".
+    address: ""
+    # What "urbd witness token SITE" prints, or else the name of a Secret of yours that has it under the key "token".
+    token: ""
+    tokenSecret: ""
   storageClass:
     # "" makes no class.
     name: urbd
@@ -69,6 +78,8 @@ csi:
     # 2 is two disks and a tie-breaker, and 3 is three disks.
     copies: 2
     fsType: ext4
+    # A volume group of LVM. With "" the disks are files.
+    volumeGroup: ""
     # With Retain, a volume outlasts its claim.
     reclaimPolicy: Delete
   agent:

@@ -4,8 +4,11 @@
 //	controller --link--> members.go           records, disks, the one mkfs, and removal
 //	                     report.go            what the node has
 //	by itself            upkeep.go            brings resources up after a boot
+//	                     addresses.go         follows nodes whose addresses have changed
+//	                     shutdown.go          gives the volumes up when the node goes down
 //
-// pool.go has the files. The record of a volume is the first thing that a node gets and the last that it loses, so a disk
+// pool.go has the files, and logical.go the logical volumes.
+// The record of a volume is the first thing that a node gets and the last that it loses, so a disk
 // without one holds data whose record is lost, and is never formatted.
 package agent
 
@@ -34,6 +37,8 @@ const resourceDir = "/etc/urbd.d"
 type Options struct {
 	Node           string
 	ReservePercent int64
+	KubeletDir     string
+	Groups         []string // The volume groups that may get disks.
 	// NBDHelper makes block devices of NBD sockets, for tests on a kernel without ublk.
 	NBDHelper string
 }
@@ -47,8 +52,12 @@ type Agent struct {
 	locks volume.Locks
 	space sync.Mutex // It is held from the look at the free space until the disk has its share.
 
+	measuring sync.Mutex // It keeps an old look at the volume groups from replacing a later one.
+	zeroings  sync.Map   // A *zeroing by the volume's id.
+
 	mu       sync.Mutex
-	sessions map[string]int // For each volume, how many runs of init or apply are at work.
+	groups   map[string]int64 // Their free bytes. The map is replaced, and never changed.
+	sessions map[string]int   // For each volume, how many runs of init or apply are at work.
 }
 
 // New prepares the node's folders.

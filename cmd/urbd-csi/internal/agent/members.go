@@ -13,6 +13,8 @@ import (
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/proc/program"
+	"github.com/urbd/urbd/internal/provision/confedit"
+	witnesslink "github.com/urbd/urbd/internal/witness/link"
 )
 
 // Do carries out a request of the controller. One that a later request has overtaken is refused.
@@ -39,17 +41,22 @@ func (a *Agent) Do(ctx context.Context, verb link.Verb, v *volume.Volume) error 
 	return err
 }
 
-func (a *Agent) keep(_ context.Context, v *volume.Volume, c *volume.Copy) error {
+func (a *Agent) keep(ctx context.Context, v *volume.Volume, c *volume.Copy) error {
 	if v.Member(a.Node) == nil || v.Phase == volume.Deleting {
 		return fmt.Errorf("this node is no member of %s", v.ID)
+	}
+	if c == nil && v.Phase == volume.Creating && v.Group != "" && v.HasDisk(a.Node) {
+		if err := a.checkNew(ctx, v); err != nil {
+			return err
+		}
 	}
 	if err := a.record(v, c); err != nil || !v.HasDisk(a.Node) {
 		return err
 	}
 	if c == nil {
-		return a.provide(v, 0)
+		return a.provide(ctx, v, 0)
 	}
-	return a.provide(v, c.DiskSize)
+	return a.provide(ctx, v, c.DiskSize)
 }
 
 // record stores a record, unless another volume has its number.
@@ -111,7 +118,7 @@ func checkCopies(v *volume.Volume) error {
 	return nil
 }
 
-func (a *Agent) trim(_ context.Context, v *volume.Volume, _ *volume.Copy) error {
+func (a *Agent) trim(ctx context.Context, v *volume.Volume, _ *volume.Copy) error {
 	r, err := running(v.ID)
 	if err != nil {
 		return err
@@ -119,7 +126,7 @@ func (a *Agent) trim(_ context.Context, v *volume.Volume, _ *volume.Copy) error 
 	if v.HasDisk(a.Node) || !describe(&volume.Copy{}, r).IsTieBreaker {
 		return fmt.Errorf("%s has not given its disk up on this node", v.ID)
 	}
-	return removeFile(volume.DiskOf(v.ID))
+	return a.removeDisk(ctx, v)
 }
 
 func (a *Agent) remove(ctx context.Context, v *volume.Volume, c *volume.Copy) error {
@@ -143,17 +150,45 @@ func (a *Agent) remove(ctx context.Context, v *volume.Volume, c *volume.Copy) er
 		return fmt.Errorf("%s is still staged on this node. End its pods", v.ID)
 	}
 	if err == nil && c.IsConfigured {
-		err = adm(ctx, "destroy", v.ID, "--only-here", "--yes")
+		err = a.destroy(ctx, v)
 	} else if err == nil && r != nil {
 		err = fmt.Errorf("%s is up without its file. Run 'urbdsetup down %[1]s' on this node", v.ID)
 	}
 	if err != nil {
 		return err
 	}
-	if err := removeFile(volume.DiskOf(v.ID)); err != nil {
+	if err := a.removeDisk(ctx, v); err != nil {
 		return err
 	}
 	return removeFile(recordOf(v.ID))
+}
+
+// destroy removes the resource from this node. At the end of a volume each member tells the witness, because the last of
+// them has registered the resource there again.
+func (a *Agent) destroy(ctx context.Context, v *volume.Volume) error {
+	file, err := readConfig(v.ID)
+	if err == nil {
+		err = adm(ctx, "destroy", v.ID, "--only-here", "--yes")
+	}
+	if witness, _ := file.Witness(); err == nil && witness != nil && v.Phase != volume.Ready {
+		if err := dismiss(ctx, witness); err != nil {
+			a.log.Warn().Str("volume", v.ID).Err(err).Msg("the witness was not told to forget the volume")
+		}
+	}
+	return err
+}
+
+func dismiss(ctx context.Context, w *confedit.Witness) error {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second) // The witness may be gone.
+	defer cancel()
+	for _, text := range w.Keys { // Any key will do.
+		key, err := witnesslink.ParseKey(text)
+		if err != nil {
+			return err
+		}
+		return witnesslink.Remove(ctx, w.Address, key)
+	}
+	return nil
 }
 
 // Plan lets a run of init or apply reach this node, for a volume that it has.

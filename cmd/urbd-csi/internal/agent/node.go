@@ -236,7 +236,11 @@ func (a NodeService) NodeUnpublishVolume(ctx context.Context, q *csi.NodeUnpubli
 	if err := cmp.Or(request.Needs("volume id", q.VolumeId), request.NeedsPath(q.TargetPath)); err != nil {
 		return nil, err
 	}
-	return &csi.NodeUnpublishVolumeResponse{}, a.locked(ctx, q.TargetPath, func() error {
+	var m *mountinfo.Info
+	err := a.locked(ctx, q.TargetPath, func() (err error) {
+		if m, err = mountAt(q.TargetPath); err != nil {
+			return err
+		}
 		if err := a.unmount(q.TargetPath); err != nil {
 			return err
 		}
@@ -245,6 +249,12 @@ func (a NodeService) NodeUnpublishVolume(ctx context.Context, q *csi.NodeUnpubli
 		}
 		return nil
 	})
+	if err == nil && m != nil && (m.FSType == "ext4" || m.FSType == "xfs") && volume.IsID(q.VolumeId) {
+		if err := a.unstageIfUnused(ctx, q.VolumeId, m.Source); err != nil {
+			a.log.Warn().Str("volume", q.VolumeId).Err(err).Msg("the volume stays staged until the kubelet asks")
+		}
+	}
+	return &csi.NodeUnpublishVolumeResponse{}, err
 }
 
 // published returns what the node has of a volume, and its mount at a path.

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -41,9 +42,15 @@ func held(id string) *volume.Copy {
 	if recordErr != nil || c.Record.ID != id || c.Record.Check() != nil {
 		c.Record = nil
 	}
-	disk, diskErr := os.Stat(volume.DiskOf(id))
-	if diskErr == nil {
-		c.DiskSize = disk.Size()
+	var disk unix.Stat_t
+	diskErr := unix.Stat(volume.DiskOf(id), &disk)
+	switch {
+	case diskErr != nil:
+		diskErr = unix.Lstat(volume.DiskOf(id), &disk) // A logical volume may not be active.
+	case disk.Mode&unix.S_IFMT == unix.S_IFBLK:
+		c.DiskSize = deviceSize(uint64(disk.Rdev))
+	default:
+		c.DiskSize = disk.Size
 	}
 	_, err := os.Stat(configOf(id))
 	c.IsConfigured = !errors.Is(err, fs.ErrNotExist)
@@ -75,10 +82,13 @@ func holesOf(id string) int64 {
 }
 
 // provide makes a volume's disk, or enlarges it. New blocks read as zeroes, whatever has been in them.
-func (a *Agent) provide(v *volume.Volume, has int64) error {
+func (a *Agent) provide(ctx context.Context, v *volume.Volume, has int64) error {
 	size := volume.DiskSize(v.Size)
 	if has >= size {
 		return nil
+	}
+	if v.Group != "" {
+		return a.provideLogical(ctx, v, size)
 	}
 	a.space.Lock()
 	defer a.space.Unlock()

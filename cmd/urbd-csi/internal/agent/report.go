@@ -70,6 +70,10 @@ func describe(c *volume.Copy, r *control.Resource) *volume.Copy {
 	c.HasFailed = d.Info.DiskState == genl.Diskless && !c.IsTieBreaker
 	c.Peers = map[string]volume.Peer{}
 	for _, conn := range r.Connections {
+		if conn.Net.Witness != "" {
+			c.Witness = &volume.Peer{IsConnected: conn.Info.State == genl.Connected}
+			continue
+		}
 		peer := conn.PeerDevice(d.Volume)
 		c.Peers[conn.Net.Name] = volume.Peer{IsConnected: conn.Info.State == genl.Connected, IsPrimary: conn.Info.Role == genl.RolePrimary,
 			IsGood: peer != nil && peer.Info.DiskState == genl.UpToDate}
@@ -92,9 +96,13 @@ func (a *Agent) Report() (*volume.Report, error) {
 	}
 	for _, id := range ids {
 		if c := held(id); c != nil {
+			c.IsZeroing = a.zeroingOf(id).isRunning()
 			r.Copies[id] = describe(c, control.FindResource(all, id))
 		}
 	}
+	a.mu.Lock()
+	r.Groups = a.groups
+	a.mu.Unlock()
 	if a.NBDHelper == "" {
 		r.Unfit = unfitness(len(all) + 1)
 	}

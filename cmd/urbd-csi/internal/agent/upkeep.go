@@ -2,6 +2,8 @@ package agent
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -13,13 +15,15 @@ import (
 const (
 	upkeepPeriod = time.Second
 	retryPeriod  = 15 * time.Second
+	groupsPeriod = 30 * time.Second
 	holesPeriod  = time.Minute
 )
 
 // Upkeep brings up the resources that are down, and keeps their disks allocated, until ctx ends.
 func (a *Agent) Upkeep(ctx context.Context) {
 	// An earlier agent may have ended in the middle of an adjust, so each resource gets one that succeeds.
-	adjusted, failed := map[string]bool{}, map[string]time.Time{}
+	adjusted, failed := map[string]string{}, map[string]time.Time{} // Other addresses are worth another try.
+	go a.watchGroups(ctx)
 	for filled := time.Now(); ctx.Err() == nil; _ = pause.For(ctx, upkeepPeriod) {
 		ids, err := heldIDs()
 		if err != nil {
@@ -34,15 +38,24 @@ func (a *Agent) Upkeep(ctx context.Context) {
 			continue // The report tells of it.
 		}
 		for _, id := range ids {
-			if adjusted[id] && control.FindResource(all, id) != nil || time.Since(failed[id]) < retryPeriod {
+			c := held(id)
+			if c == nil {
 				continue
 			}
-			if adjusted[id], err = a.bringUp(ctx, id); err != nil {
-				failed[id] = time.Now()
+			addresses := fmt.Sprint(addressesOf(c.Record))
+			if adjusted[id] == addresses && control.FindResource(all, id) != nil || time.Since(failed[id+addresses]) < retryPeriod {
+				continue
+			}
+			isDone, err := a.bringUp(ctx, id)
+			if delete(adjusted, id); isDone {
+				adjusted[id] = addresses
+			}
+			if err != nil {
+				failed[id+addresses] = time.Now()
 				a.log.Warn().Str("volume", id).Err(err).Msg("the volume is not up")
 			}
 		}
-		maps.DeleteFunc(adjusted, func(id string, _ bool) bool { return !slices.Contains(ids, id) })
+		maps.DeleteFunc(adjusted, func(id, _ string) bool { return !slices.Contains(ids, id) })
 		maps.DeleteFunc(failed, func(_ string, at time.Time) bool { return time.Since(at) > retryPeriod })
 	}
 }
@@ -54,7 +67,8 @@ func (a *Agent) bringUp(ctx context.Context, id string) (isDone bool, err error)
 		return false, nil
 	}
 	defer unlock()
-	switch c := held(id); {
+	c := held(id)
+	switch {
 	case c == nil || !c.IsConfigured || c.Record != nil && !c.IsReady():
 		return true, nil
 	case a.countSessions(id, 0) > 0:
@@ -62,11 +76,18 @@ func (a *Agent) bringUp(ctx context.Context, id string) (isDone bool, err error)
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
+	unfollowed, inactive := a.followAddresses(ctx, c.Record), activate(ctx, id)
 	if err = adm(ctx, "adjust", id); err != nil {
 		// A node whose disk is broken still votes, and reports that.
-		return adm(ctx, "adjust", "--skip-disk", id) == nil, err
+		return adm(ctx, "adjust", "--skip-disk", id) == nil && unfollowed == nil, errors.Join(unfollowed, inactive, err)
 	}
-	return true, nil
+	return unfollowed == nil, unfollowed
+}
+
+func (a *Agent) watchGroups(ctx context.Context) {
+	for ; ctx.Err() == nil; _ = pause.For(ctx, groupsPeriod) {
+		a.measureGroups(ctx)
+	}
 }
 
 func (a *Agent) fillAllHoles(ids []string) {

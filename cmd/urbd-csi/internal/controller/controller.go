@@ -66,6 +66,9 @@ type Options struct {
 	AgentPort     uint16
 	FailOverAfter time.Duration
 	RebuildAfter  time.Duration
+
+	Witness          string // Its address, or "".
+	WitnessTokenFile string
 }
 
 // plannersAtOnce bounds the processes that new volumes start on a node.

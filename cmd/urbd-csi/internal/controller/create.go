@@ -33,7 +33,7 @@ func (s Service) CreateVolume(ctx context.Context, q *csi.CreateVolumeRequest) (
 		if v != nil {
 			err = checkSame(v, w, wanted, q.CapacityRange)
 		}
-		if err == nil && (v == nil || needsOtherMembers(v, w)) {
+		if err == nil && (v == nil || needsOtherMembers(v, w) || s.needsOtherWitness(v, w)) {
 			v, w, err = s.place(ctx, wanted, v, w, wishesOf(q.AccessibilityRequirements))
 		}
 		if err == nil && v.Phase == volume.Creating {
@@ -53,16 +53,24 @@ func checkSame(v *volume.Volume, w decide.World, wanted *volume.Volume, size *cs
 		return errors.New("an earlier volume of this name is still being deleted")
 	case dispute != "":
 		return fmt.Errorf("%s: %s", v.ID, dispute)
-	case v.FS != wanted.FS || v.Copies != wanted.Copies || v.Size < size.GetRequiredBytes() || size.GetLimitBytes() > 0 && v.Size > size.GetLimitBytes():
-		return status.Errorf(codes.AlreadyExists, "%s exists with another size, file system or number of copies", v.ID)
+	case v.FS != wanted.FS || v.Copies != wanted.Copies || v.Group != wanted.Group || v.Size < size.GetRequiredBytes() || size.GetLimitBytes() > 0 && v.Size > size.GetLimitBytes():
+		return status.Errorf(codes.AlreadyExists, "%s exists with another size, file system, volume group or number of copies", v.ID)
+	case v.Phase == volume.Ready && !slices.ContainsFunc(w.Holders(v.ID), v.HasDisk):
+		return fmt.Errorf("%s has been made, and no node that answers has its data. Bring its nodes back", v.ID)
 	}
 	return nil
 }
 
-// needsOtherMembers reports whether a volume that no pod has had waits for a node that is gone.
+// needsOtherMembers reports whether a volume that no pod has had waits for a node that is gone, or has another address.
 func needsOtherMembers(v *volume.Volume, w decide.World) bool {
 	isGone := func(m volume.Member) bool { return !w.Answers(m.Node) && (w[m.Node] == nil || !w[m.Node].Refuses) }
-	return w.IsUnused(v) && (len(v.Members) == 0 || slices.ContainsFunc(v.Members, isGone))
+	return w.IsUnused(v) && (len(v.Members) == 0 || slices.ContainsFunc(v.Members, w.HasMoved) || slices.ContainsFunc(v.Members, isGone))
+}
+
+// needsOtherWitness reports whether a volume that no pod has had was begun under other values of the chart.
+func (c *Controller) needsOtherWitness(v *volume.Volume, w decide.World) bool {
+	wanted, err := c.witness()
+	return err == nil && w.IsUnused(v) && !decide.FitsWitness(v, wanted)
 }
 
 func wishesOf(r *csi.TopologyRequirement) (wishes decide.Wishes) {
@@ -77,6 +85,10 @@ func wishesOf(r *csi.TopologyRequirement) (wishes decide.Wishes) {
 
 // place stores the Secret of a volume with its number and members. begun is nil, or a volume whose creation starts over.
 func (c *Controller) place(ctx context.Context, v, begun *volume.Volume, w decide.World, wishes decide.Wishes) (_ *volume.Volume, _ decide.World, err error) {
+	witness, err := c.witness()
+	if err != nil {
+		return nil, nil, err
+	}
 	if begun != nil {
 		if v, err = c.vacate(ctx, begun, w); err != nil {
 			return nil, nil, err
@@ -88,6 +100,9 @@ func (c *Controller) place(ctx context.Context, v, begun *volume.Volume, w decid
 	all, err := c.cluster.ReadVolumes(ctx, "")
 	if err != nil {
 		return nil, nil, err
+	}
+	if v.Witness = nil; v.Copies == 2 {
+		v.Witness = witness
 	}
 	if begun == nil {
 		v.Number, err = decide.FreeNumber(w, all)

@@ -31,6 +31,9 @@ func (c *Controller) initialize(ctx context.Context, v *volume.Volume, w decide.
 // plan runs init or apply with the members of a volume.
 func (c *Controller) plan(ctx context.Context, v *volume.Volume, w decide.World, verb string, options ...string) error {
 	args := slices.Concat([]string{verb, v.ID, "--yes", "--port", strconv.Itoa(v.Port())}, options)
+	if verb == "init" || v.Changing { // A growth does not need the witness.
+		args = append(args, c.witnessOptions(v)...)
+	}
 	for _, m := range v.Members {
 		disk := "none"
 		if m.Disk {

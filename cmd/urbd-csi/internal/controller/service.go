@@ -87,7 +87,7 @@ func (s Service) DeleteVolume(ctx context.Context, q *csi.DeleteVolumeRequest) (
 			}
 		}
 		for ; ctx.Err() == nil; w = s.survey() {
-			step := decide.Next(v, w, nil, nil, decide.Overdue{})
+			step := decide.Next(v, w, nil, decide.Wishes{}, decide.Overdue{})
 			if err := s.take(ctx, v, w, step); err != nil || step.Action != decide.Remove {
 				return err
 			}
@@ -147,7 +147,7 @@ func (c *Controller) enlarge(ctx context.Context, v *volume.Volume, w decide.Wor
 		if !m.Disk || size <= v.Size {
 			continue
 		}
-		if lack := decide.Lack(w[m.Node], all, volume.DiskSize(size)-volume.DiskSize(v.Size)); lack != "" {
+		if lack := decide.Lack(w[m.Node], all, v.Group, volume.DiskSize(size)-volume.DiskSize(v.Size)); lack != "" {
 			return nil, status.Errorf(codes.ResourceExhausted, "%s: %s", m.Node, lack)
 		}
 	}

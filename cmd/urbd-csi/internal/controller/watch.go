@@ -57,6 +57,7 @@ func (r *watch) round(ctx context.Context) {
 			})
 		}
 	}
+	wishes := r.wishes()
 	for _, v := range all {
 		if v.ID == "" {
 			continue
@@ -72,7 +73,7 @@ func (r *watch) round(ctx context.Context) {
 		}
 		r.label(term, v, w, pods)
 		r.tellCondition(term, v, w, claim)
-		if decide.Next(v, w, all, nil, overdue).Action != decide.Nothing {
+		if decide.Next(v, w, all, wishes, overdue).Action != decide.Nothing {
 			r.repair(term, v.ID, claim, overdue)
 		}
 	}
@@ -236,7 +237,9 @@ func (c *Controller) chooseStep(ctx context.Context, v *volume.Volume, w decide.
 	if err != nil {
 		return decide.Step{}, err
 	}
-	step := decide.Next(v, w, all, c.siblings(v.Claim, all), overdue)
+	wishes := c.wishes()
+	wishes.Siblings = c.siblings(v.Claim, all)
+	step := decide.Next(v, w, all, wishes, overdue)
 	if step.Action == decide.Replace {
 		err = c.take(ctx, v, w, step)
 	}

@@ -47,7 +47,11 @@ func Condition(v *volume.Volume, w World) (health.Level, string) {
 			troubles = append(troubles, "The copy on "+m.Node+" is not current yet.")
 		}
 	}
-	if len(v.Members) < members {
+	lacksWitness := func(m volume.Member) bool { return isQuorate(m) && !reachesWitness(w.Copy(m.Node, v.ID)) }
+	if v.HasWitness() && slices.ContainsFunc(v.Members, lacksWitness) {
+		troubles = append(troubles, "The witness at "+v.Witness.Address+" is away, and the loss of a node would stop its I/O. Bring it back, or name another one in the chart's csi.witness.")
+	}
+	if len(v.Members) < membersOf(v) {
 		troubles = append(troubles, "It has only two nodes, and the loss of either would stop its I/O. Add a node, or bring the third one back.")
 	}
 	if len(troubles) == 0 && !w.IsWhole(v) {

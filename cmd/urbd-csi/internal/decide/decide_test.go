@@ -16,8 +16,9 @@ const gib = 1 << 30
 
 // A scene is a whole volume with disks on a and b and a tie-breaker on c, in use on a, beside perhaps more nodes.
 type scene struct {
-	v *volume.Volume
-	w World
+	v      *volume.Volume
+	w      World
+	wishes Wishes
 }
 
 func emptyWorld(names string) World {
@@ -53,11 +54,26 @@ func (s *scene) settle(layout string) {
 		for _, o := range without(s.v.Members, m.Node) {
 			c.Peers[o.Host] = volume.Peer{IsConnected: true, IsGood: o.Disk}
 		}
+		if s.v.HasWitness() {
+			c.Witness = &volume.Peer{IsConnected: true}
+		}
 		if m.Disk {
 			c.DiskSize = volume.DiskSize(s.v.Size)
 		}
 		s.w[m.Node].Report.Copies[s.v.ID] = c
 	}
+}
+
+// pair makes the volume one of a and b with the witness of the cluster.
+func (s *scene) pair() {
+	s.wishes.Witness = &volume.Witness{Address: "far:7788", Site: "1"}
+	s.v.Witness = &volume.Witness{Address: "far:7788", Site: "1"}
+	s.settle("A B")
+	delete(s.w["c"].Report.Copies, s.v.ID)
+}
+
+func (s *scene) move(node string, to byte) {
+	s.w[node].Address = netip.AddrFrom4([4]byte{192, 0, 2, to})
 }
 
 func (s *scene) copy(node string) *volume.Copy { return s.w.Copy(node, s.v.ID) }
@@ -98,10 +114,18 @@ func (s *scene) nextAfter(d time.Duration) string {
 		t.Begin(time.Time{}.Add(now))
 		overdue = OverdueOf(s.v, s.w, &t, 30*time.Minute)
 	}
-	step := Next(s.v, s.w, []*volume.Volume{s.v}, nil, overdue)
+	step := Next(s.v, s.w, []*volume.Volume{s.v}, s.wishes, overdue)
 	text := []string{"nothing", "store", "replace", "tell", "apply", "remove", "trim", "forget"}[step.Action] + " " + step.Node
 	if step.Volume != nil {
 		text += fmt.Sprint(step.Volume.Phase, " ", layoutOf(step.Volume.Members))
+		if w := step.Volume.Witness; step.Volume.HasWitness() {
+			text += " " + w.Address + "/" + w.Site
+		}
+		for _, m := range step.Volume.Members {
+			if last := m.Address.As4()[3]; last != m.Node[0] {
+				text += fmt.Sprintf(" %s@%d", m.Node, last)
+			}
+		}
 	}
 	return strings.TrimSpace(text)
 }
@@ -145,6 +169,30 @@ func TestNext(t *testing.T) {
 		{"a former disk", "", 0, func(s *scene) { s.settle("A C b"); s.copy("b").DiskSize = gib }, "trim b"},
 		{"a former member that is clean", "", 0, func(s *scene) { s.settle("A C"); cleaned(s, "b") }, "replace ready A C b"},
 
+		{"another address", "", 0, func(s *scene) { s.cut("b"); s.move("b", 1) }, "store ready A B c b@1"},
+		{"one at which no agent answers", "", 0, func(s *scene) { s.kill("b"); s.move("b", 1) }, "nothing"},
+		{"one while another node is away", "", 0, func(s *scene) { s.kill("c"); s.cut("a"); s.cut("b"); s.move("b", 1) }, "store ready A B c b@1"},
+		{"the address of a node that is away", "", 0, func(s *scene) { s.kill("c"); s.move("b", 'c') }, "nothing"},
+		{"exchanged addresses", "", 0, func(s *scene) { s.move("a", 'b'); s.move("b", 'a') }, "store ready A B c a@98 b@97"},
+
+		{"a pair needs no tie-breaker", "", time.Hour, (*scene).pair, "nothing"},
+		{"nor while its witness is away", "", time.Hour, func(s *scene) { s.pair(); s.copy("a").Witness.IsConnected = false }, "nothing"},
+		{"a pair with a spare node", "", time.Hour, func(s *scene) { s.pair(); s.kill("b") }, "replace ready A C far:7788/1"},
+		{"another token", "", 0, func(s *scene) { s.pair(); s.wishes.Witness.Site = "2" }, "replace ready A B far:7788/2"},
+		{"which waits for both nodes", "", 0, func(s *scene) { s.pair(); s.wishes.Witness.Site = "2"; s.kill("b") }, "nothing"},
+		{"no witness any more", "", 0, func(s *scene) { s.pair(); s.wishes.Witness = nil }, "replace ready A B c"},
+		{"and no third node", "", 0, func(s *scene) { s.pair(); s.wishes.Witness = nil; delete(s.w, "c") }, "nothing"},
+		{"a token that cannot be read", "", 0, func(s *scene) { s.pair(); s.wishes = Wishes{KeepsWitness: true} }, "nothing"},
+		{"a tie-breaker stays beside a witness", "", 0, func(s *scene) { s.wishes.Witness = &volume.Witness{Address: "far:7788"} }, "nothing"},
+
+		{"a spare node without the volume group", "d", time.Hour, func(s *scene) { s.v.Group = "vg"; s.kill("b") }, "nothing"},
+		{"one with it", "d", time.Hour, func(s *scene) {
+			s.v.Group = "vg"
+			s.kill("b")
+			s.w["d"].Report.Groups = map[string]int64{"vg": 2 * gib}
+		}, "replace ready A c D"},
+		{"one whose group is full", "d", time.Hour, func(s *scene) { s.v.Group = "vg"; s.kill("b"); s.w["d"].Report.Groups = map[string]int64{"vg": gib} }, "nothing"},
+
 		{"a Secret with old members", "d", time.Hour, func(s *scene) { old := s.v; s.settle("A D c"); s.v = old }, "store ready A D c"},
 		{"a Secret with an old phase", "", time.Hour, func(s *scene) { old := *s.v; old.Phase = volume.Creating; s.v = &old }, "store ready A B c"},
 		{"a damaged Secret", "", 0, func(s *scene) { s.v = &volume.Volume{ID: s.v.ID} }, "store ready A B c"},
@@ -153,6 +201,7 @@ func TestNext(t *testing.T) {
 
 		{"a young creation", "", time.Minute, creating, "nothing"},
 		{"an abandoned creation", "", time.Hour, creating, "store deleting A B c"},
+		{"one whose disk is being zeroed", "", time.Hour, func(s *scene) { creating(s); s.copy("b").IsZeroing = true }, "nothing"},
 		{"one beside a silent node", "d", time.Hour, func(s *scene) { creating(s); s.w["d"].Report = nil }, "nothing"},
 		{"one with a lost record", "", time.Hour, func(s *scene) { creating(s); s.copy("b").Record = nil }, "nothing"},
 		{"a deletion asks the Primary first", "", 0, func(s *scene) { deleting(s); s.copy("b").IsPrimary = true }, "remove b"},
@@ -215,6 +264,8 @@ func TestLabelsAndCondition(t *testing.T) {
 		"a resync":                 {func(s *scene) { s.copy("b").IsGood = false }, "a", "a", health.Warning},
 		"a drain of the last disk": {func(s *scene) { s.kill("a"); s.w["b"].IsCordoned = true }, "", "bc", health.Warning},
 		"a pod on the tie-breaker": {func(*scene) {}, "c", "abc", health.OK},
+		"a pair":                   {(*scene).pair, "a", "ab", health.OK},
+		"without its witness":      {func(s *scene) { s.pair(); s.copy("b").Witness.IsConnected = false }, "a", "ab", health.Warning},
 		"nobody answers":           {func(s *scene) { s.w["a"].Report, s.w["b"].Report, s.w["c"].Report = nil, nil, nil }, "a", "ab", health.Critical},
 	} {
 		s, labels := newScene("d"), ""

@@ -11,8 +11,21 @@ import (
 	"github.com/urbd/urbd/internal/prose"
 )
 
-// members is how many nodes a volume has.
-const members = 3
+// membersOf returns how many nodes a volume should have.
+func membersOf(v *volume.Volume) int {
+	if v.HasWitness() {
+		return 2
+	}
+	return 3
+}
+
+// FitsWitness reports whether a volume is as the cluster's witness wants it, which may be nil. Three disks need none.
+func FitsWitness(v *volume.Volume, wanted *volume.Witness) bool {
+	if wanted == nil || v.Copies > 2 {
+		return !v.HasWitness()
+	}
+	return v.HasWitness() && *v.Witness == *wanted
+}
 
 // Wishes say where the disks of a volume should be.
 type Wishes struct {
@@ -20,6 +33,9 @@ type Wishes struct {
 	First   string   // The topology of the pod's node.
 	// Siblings are the volumes of the same pod. After a fail-over the pod needs a node that has all of them.
 	Siblings []*volume.Volume
+
+	Witness      *volume.Witness // That of the cluster, or nil.
+	KeepsWitness bool            // It is not known, so each volume keeps what it has.
 }
 
 // FreeNumber returns a number that no Secret and no node has.
@@ -46,7 +62,7 @@ func FreeNumber(w World, all []*volume.Volume) (int, error) {
 // Place chooses the members of a new volume. all are the volumes that have a Secret.
 func Place(v *volume.Volume, w World, all []*volume.Volume, wishes Wishes) ([]volume.Member, error) {
 	p := &placement{v: v, w: w, all: all, wishes: wishes}
-	for i := range members {
+	for i := range membersOf(v) {
 		m, isFound := p.best(i < v.Copies)
 		if !isFound {
 			return nil, p.refusal(i < v.Copies)
@@ -64,11 +80,15 @@ type placement struct {
 	chosen []volume.Member
 }
 
-// Free returns the bytes that a node which answers has left, when the disks that the Secrets want have been made.
-func Free(n *Node, all []*volume.Volume) int64 {
+// Free returns the bytes that a node which answers has left, when the disks that the Secrets want have been made. The group
+// is "" for files.
+func Free(n *Node, all []*volume.Volume, group string) int64 {
 	free := n.Report.Free
+	if group != "" {
+		free = n.Report.Groups[group]
+	}
 	for _, v := range all {
-		if v.HasDisk(n.Name) && v.Phase != volume.Deleting {
+		if v.HasDisk(n.Name) && v.Group == group && v.Phase != volume.Deleting {
 			var has int64
 			if c := n.Report.Copies[v.ID]; c != nil {
 				has = c.DiskSize
@@ -80,9 +100,12 @@ func Free(n *Node, all []*volume.Volume) int64 {
 }
 
 // Lack says that a node has not so many bytes left, or returns "".
-func Lack(n *Node, all []*volume.Volume, bytes int64) string {
-	if free := Free(n, all); free < bytes {
-		return fmt.Sprintf("It has %s left in %s, and needs %s. Free some space there, or ask for less.", prose.Size(uint64(max(free, 0))), volume.Pool, prose.Size(uint64(bytes)))
+func Lack(n *Node, all []*volume.Volume, group string, bytes int64) string {
+	if _, exists := n.Report.Groups[group]; group != "" && !exists {
+		return "It has no volume group " + group + " that it may use. Make that there, and name it in the chart's csi.volumeGroups."
+	}
+	if free := Free(n, all, group); free < bytes {
+		return fmt.Sprintf("It has %s left in %s, and needs %s. Free some space there, or ask for less.", prose.Size(uint64(max(free, 0))), cmp.Or(group, volume.Pool), prose.Size(uint64(bytes)))
 	}
 	return ""
 }
@@ -121,7 +144,7 @@ func (p *placement) objection(n *Node, withDisk bool) string {
 	case len(p.chosen) < len(p.wishes.Allowed) && !slices.Contains(p.wishes.Allowed, n.Topology):
 		return "The class's allowedTopologies leave it out."
 	}
-	return Lack(n, p.all, volume.DiskSize(p.v.Size))
+	return Lack(n, p.all, p.v.Group, volume.DiskSize(p.v.Size))
 }
 
 func (p *placement) isChosen(n *Node) bool {
@@ -149,7 +172,7 @@ func (p *placement) drawbacks(n *Node, withDisk bool) []int64 {
 	}
 	load := int64(len(n.Report.Copies))
 	if withDisk {
-		load = -Free(n, p.all)
+		load = -Free(n, p.all, p.v.Group)
 	}
 	return []int64{apart, count(n.Topology != p.wishes.First), count(n.IsCordoned), sameZone, load}
 }
@@ -163,9 +186,13 @@ func count(holds bool) int64 {
 
 // refusal names the first nodes that were no choice, because an event is short.
 func (p *placement) refusal(withDisk bool) error {
+	members := membersOf(p.v)
 	text := fmt.Sprintf("a volume needs %d nodes, %d of them with room for a disk, and only %d could be chosen.", members, p.v.Copies, len(p.chosen))
 	if len(p.w) < members {
 		text += fmt.Sprintf(" Add a node: the cluster has only %d.", len(p.w))
+	}
+	if len(p.chosen) == 2 && p.v.Copies == 2 {
+		text += " Two nodes will do if the chart's csi.witness names a witness."
 	}
 	others := slices.DeleteFunc(p.w.Sorted(), p.isChosen)
 	slices.SortStableFunc(others, func(a, b *Node) int { return cmp.Compare(count(a.Topology == ""), count(b.Topology == "")) })

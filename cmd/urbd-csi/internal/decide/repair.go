@@ -2,6 +2,7 @@ package decide
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -53,7 +54,8 @@ func OverdueOf(v *volume.Volume, w World, t *Timers, patience time.Duration) (o 
 			o.Members = append(o.Members, m.Node)
 		}
 	}
-	o.Creation = t.Lasts(v.ID, "", "creating", v.Phase == volume.Creating, creationPatience)
+	isZeroing := func(m volume.Member) bool { return w.Copy(m.Node, v.ID) != nil && w.Copy(m.Node, v.ID).IsZeroing }
+	o.Creation = t.Lasts(v.ID, "", "creating", v.Phase == volume.Creating && !slices.ContainsFunc(v.Members, isZeroing), creationPatience)
 	return o
 }
 
@@ -62,8 +64,8 @@ func (w World) hasFailed(v *volume.Volume, m volume.Member) bool {
 	return m.Disk && c != nil && c.HasFailed
 }
 
-// Next returns the next step for a volume. all are the volumes that have a Secret, and siblings those of the same pod.
-func Next(v *volume.Volume, w World, all, siblings []*volume.Volume, overdue Overdue) Step {
+// Next returns the next step for a volume. all are the volumes that have a Secret.
+func Next(v *volume.Volume, w World, all []*volume.Volume, wishes Wishes, overdue Overdue) Step {
 	if newer := w.Overtaken(v); newer != nil {
 		return Step{Action: Store, Volume: newer}
 	}
@@ -81,8 +83,8 @@ func Next(v *volume.Volume, w World, all, siblings []*volume.Volume, overdue Ove
 		next.Phase = volume.Deleting
 		return Step{Action: Store, Volume: next}
 	}
-	p := &placement{v: v, w: w, all: all, wishes: Wishes{Siblings: siblings}}
-	for _, decide := range []func(Overdue) Step{p.replace, p.converge, p.clean, p.complete} {
+	p := &placement{v: v, w: w, all: all, wishes: wishes}
+	for _, decide := range []func(Overdue) Step{p.follow, p.replace, p.changeWitness, p.converge, p.clean, p.complete} {
 		if step := decide(overdue); step.Action != Nothing {
 			return step
 		}
@@ -103,6 +105,46 @@ func nextOfDeletion(v *volume.Volume, w World) Step {
 		return Step{}
 	}
 	return Step{Action: Forget}
+}
+
+// follow notes the addresses at which the members are now. It waits while one has the address of a member that is away.
+func (p *placement) follow(Overdue) Step {
+	if !slices.ContainsFunc(p.v.Members, p.w.HasMoved) {
+		return Step{}
+	}
+	next, isTaken := p.v.Next(), map[netip.Addr]bool{}
+	for i, m := range next.Members {
+		if p.w.HasMoved(m) {
+			m.Address = p.w[m.Node].Address
+		}
+		if isTaken[m.Address] {
+			return Step{}
+		}
+		next.Members[i], isTaken[m.Address] = m, true
+	}
+	return Step{Action: Store, Volume: next}
+}
+
+// changeWitness gives a volume with two members the witness of the cluster, or else a tie-breaker in the place of its own.
+// It needs no vote of the old witness, which may be lost.
+func (p *placement) changeWitness(Overdue) Step {
+	v, w, wanted := p.v, p.w, p.wishes.Witness
+	isAbsent := func(m volume.Member) bool { return !w.Serves(m.Node) || w.IsAway(v, m) }
+	if p.wishes.KeepsWitness || FitsWitness(v, wanted) || len(v.Members) != 2 || slices.ContainsFunc(v.Members, isAbsent) || !p.hasSource() {
+		return Step{}
+	}
+	next := v.Next()
+	next.Witness, next.Changing = wanted, true
+	if wanted != nil {
+		return Step{Action: Replace, Volume: next, Why: "The witness at " + wanted.Address + " becomes the third vote."}
+	}
+	p.chosen = v.Members
+	m, isFound := p.best(false)
+	if !isFound {
+		return Step{}
+	}
+	next.Witness, next.Members, next.Former = &volume.Witness{}, append(next.Members, m), without(next.Former, m.Node)
+	return Step{Action: Replace, Volume: next, Why: m.Node + " joins as the tie-breaker, in the place of the witness."}
 }
 
 // hasSource reports whether a member that stays has the current data, and quorum.
@@ -139,7 +181,7 @@ func (p *placement) replace(overdue Overdue) Step {
 		}
 		heir := slices.IndexFunc(rest, func(o volume.Member) bool {
 			c := w.Copy(o.Node, v.ID)
-			return !o.Disk && c != nil && c.DiskSize == 0 && Lack(w[o.Node], p.all, volume.DiskSize(v.Size)) == ""
+			return !o.Disk && c != nil && c.DiskSize == 0 && Lack(w[o.Node], p.all, v.Group, volume.DiskSize(v.Size)) == ""
 		})
 		if !m.Disk || heir < 0 {
 			continue
@@ -185,7 +227,7 @@ func (p *placement) converge(overdue Overdue) Step {
 func (w World) IsWhole(v *volume.Volume) bool {
 	for _, m := range v.Members {
 		c := w.Copy(m.Node, v.ID)
-		if !c.IsQuorate() || c.IsGood != m.Disk || c.IsTieBreaker == m.Disk || len(c.Peers) != len(v.Members)-1 {
+		if !c.IsQuorate() || c.IsGood != m.Disk || c.IsTieBreaker == m.Disk || len(c.Peers) != len(v.Members)-1 || v.HasWitness() != reachesWitness(c) {
 			return false
 		}
 		if slices.ContainsFunc(v.Members, func(o volume.Member) bool { return o != m && !c.Peers[o.Host].IsConnected }) {
@@ -194,6 +236,8 @@ func (w World) IsWhole(v *volume.Volume) bool {
 	}
 	return len(v.Members) > 0 && !v.Changing
 }
+
+func reachesWitness(c *volume.Copy) bool { return c.Witness != nil && c.Witness.IsConnected }
 
 // clean removes what a whole volume does not need any more.
 func (p *placement) clean(Overdue) Step {
@@ -221,7 +265,7 @@ func (p *placement) clean(Overdue) Step {
 
 // complete gives a tie-breaker to a volume that has lost one.
 func (p *placement) complete(Overdue) Step {
-	if len(p.v.Members) >= members || !p.w.IsWhole(p.v) {
+	if len(p.v.Members) >= membersOf(p.v) || !p.w.IsWhole(p.v) {
 		return Step{}
 	}
 	p.chosen = p.v.Members

@@ -148,6 +148,11 @@ func (w World) IsAway(v *volume.Volume, m volume.Member) (isAway bool) {
 	return isAway
 }
 
+// HasMoved reports whether the agent of a member answers at another address of the same family.
+func (w World) HasMoved(m volume.Member) bool {
+	return w.Answers(m.Node) && w[m.Node].Address != m.Address && w[m.Node].Address.Is4() == m.Address.Is4()
+}
+
 // IsUnused reports whether no pod can have had a volume. CreateVolume answers only when most members have recorded that
 // it is ready, so most members without such a record prove that it has not. But a Secret may be so old that its members
 // have been replaced since, so one of them has to know the volume, or else all other nodes have to answer.

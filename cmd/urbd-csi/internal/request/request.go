@@ -127,8 +127,10 @@ func NewVolume(q *csi.CreateVolumeRequest) (v *volume.Volume, err error) {
 		switch value := q.Parameters[key]; {
 		case key == "copies" && (value == "2" || value == "3"):
 			v.Copies, _ = strconv.Atoi(value)
+		case key == "volumeGroup" && volume.IsGroup(value):
+			v.Group = value
 		case !strings.HasPrefix(key, sidecarPrefix):
-			return nil, invalid(`the class has %q: %q. Give it only the parameters copies, which is "2" or "3", and csi.storage.k8s.io/fstype`, key, value)
+			return nil, invalid(`the class has %q: %q. Give it only the parameters copies, which is "2" or "3", volumeGroup, which is a name of up to 60 letters, and csi.storage.k8s.io/fstype`, key, value)
 		}
 	}
 	if name := q.Parameters[sidecarPrefix+"pvc/name"]; name != "" {

@@ -8,7 +8,8 @@ type Report struct {
 	Unfit string `json:"unfit,omitempty"`
 	// Free is how many bytes further disks may take.
 	Free   int64            `json:"free"`
-	Copies map[string]*Copy `json:"copies"` // By the volumes' ids.
+	Groups map[string]int64 `json:"groups,omitempty"` // The same for each volume group that the node has and may use.
+	Copies map[string]*Copy `json:"copies"`           // By the volumes' ids.
 }
 
 // Daemon is the state of a node's urbd.
@@ -26,6 +27,7 @@ type Copy struct {
 	Record       *Volume `json:"record,omitempty"` // It is nil if it is lost or damaged.
 	DiskSize     int64   `json:"diskSize"`         // It is 0 without a file.
 	IsConfigured bool    `json:"configured"`
+	IsZeroing    bool    `json:"zeroing,omitempty"` // A logical volume is being filled with zeroes.
 
 	// The rest is what the daemon says.
 	IsUp         bool            `json:"up"`
@@ -37,6 +39,7 @@ type Copy struct {
 	HasFailed    bool            `json:"failed"`     // It is meant to have a disk, and has none.
 	Size         int64           `json:"size"`
 	Peers        map[string]Peer `json:"peers,omitempty"` // By their hosts.
+	Witness      *Peer           `json:"witness,omitempty"`
 }
 
 // A Peer is another member, as a node sees it.
@@ -75,6 +78,9 @@ func (c *Copy) Condition() string {
 		if p.IsGood {
 			good++
 		}
+	}
+	if c.Witness != nil && !c.Witness.IsConnected {
+		return "The witness is away, and the loss of one of the volume's nodes would stop its I/O."
 	}
 	if c.Record != nil && good < c.Record.Copies {
 		return "One of the volume's copies is not current."

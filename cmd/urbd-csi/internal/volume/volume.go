@@ -52,10 +52,12 @@ type Volume struct {
 	FirstSize int64  `json:"firstSize"`
 	FS        string `json:"fs,omitempty"` // It is empty for a raw block device.
 	Copies    int    `json:"copies"`
+	Group     string `json:"group,omitempty"` // The volume group of LVM that has the disks. It is empty for files.
 
 	Members  []Member `json:"members"`
 	Former   []Member `json:"former,omitempty"`   // These nodes may still have something of the volume.
-	Changing bool     `json:"changing,omitempty"` // No run of apply has ended well since Members has changed.
+	Witness  *Witness `json:"witness,omitempty"`  // It is nil if the volume has never had one.
+	Changing bool     `json:"changing,omitempty"` // No run of apply has ended well since Members or Witness has changed.
 
 	Version string `json:"-"` // That of the Secret. It is empty if there is none.
 }
@@ -67,6 +69,17 @@ type Member struct {
 	Address netip.Addr `json:"address"`
 	Disk    bool       `json:"disk,omitempty"`
 }
+
+// A Witness is the third vote of a volume with two members. The zero value is one that the volume shall not have any more.
+type Witness struct {
+	Address string `json:"address,omitempty"`
+	Site    string `json:"site,omitempty"` // It tells one token from another, and is no secret.
+}
+
+var isGroup = pattern.Lazy(`^[A-Za-z0-9_+][A-Za-z0-9_+.-]{0,59}$`)
+
+// IsGroup reports whether a text can be the name of a volume group. Such a text is safe in a path and a command line.
+func IsGroup(text string) bool { return isGroup().MatchString(text) }
 
 var isID = pattern.Lazy(`^(pvc-[0-9a-f-]{35}[0-9a-f]|v-[0-9a-f]{32})$`)
 
@@ -95,7 +108,7 @@ func (v *Volume) Port() int { return 17000 + v.Number }
 func (v *Volume) Check() error {
 	isNameless := func(m Member) bool { return m.Node == "" || m.Host == "" || !m.Address.IsValid() }
 	if !IsID(v.ID) || v.Number < 0 || v.Number >= Numbers || v.Phase.rank() < 0 || v.Size < Grain || v.Size > MaxSize ||
-		v.FS != "" && MinSize(v.FS) == 0 || slices.ContainsFunc(slices.Concat(v.Members, v.Former), isNameless) {
+		v.FS != "" && MinSize(v.FS) == 0 || v.Group != "" && !IsGroup(v.Group) || slices.ContainsFunc(slices.Concat(v.Members, v.Former), isNameless) {
 		return fmt.Errorf("the record of %q has a value that is impossible", v.ID)
 	}
 	return nil
@@ -127,6 +140,9 @@ func (v *Volume) HasDisk(node string) bool {
 	m := v.Member(node)
 	return m != nil && m.Disk
 }
+
+// HasWitness reports whether the volume shall have a witness.
+func (v *Volume) HasWitness() bool { return v.Witness != nil && v.Witness.Address != "" }
 
 // Majority is how many members are most of them.
 func (v *Volume) Majority() int { return len(v.Members)/2 + 1 }

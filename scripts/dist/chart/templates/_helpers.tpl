@@ -47,6 +47,18 @@ csi.urbd.github.io
 {{ if eq (toString (.Values.csi).enabled) "true" }}yes{{ end }}
 {{- end }}
 
+{{/* The kubelet runs this hook, and a shutdown of the node does not. The file ends with its container. */}}
+{{- define "urbd.stopNotice" -}}
+lifecycle:
+  preStop:
+    exec:
+      command: [/usr/sbin/urbd-csi, notice]
+{{- end }}
+
+{{- define "urbd.stopNoticeEnv" -}}
+- {name: URBD_STOP_NOTICE, value: /tmp/stop-notice}
+{{- end }}
+
 {{- define "urbd.unprivileged" -}}
 securityContext:
   runAsNonRoot: true

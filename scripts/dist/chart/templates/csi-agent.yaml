@@ -25,6 +25,8 @@ spec:
       hostPID: true
       automountServiceAccountToken: false
       enableServiceLinks: false
+      # At a shutdown the agent waits up to 45 s for the pods.
+      terminationGracePeriodSeconds: 60
       {{- with pick .Values "priorityClassName" "nodeSelector" "affinity" "tolerations" "imagePullSecrets" }}
       {{- toYaml . | nindent 6 }}
       {{- end }}
@@ -37,7 +39,13 @@ spec:
             - --node=$(NODE_NAME)
             - --listen=:{{ .Values.csi.agent.port }}
             - --reserve-percent={{ .Values.csi.agent.reservePercent }}
+            - {{ printf "--kubelet-dir=%s" $kubelet | quote }}
+            {{- range append (.Values.csi.volumeGroups | default list) .Values.csi.storageClass.volumeGroup | compact | uniq }}
+            - {{ printf "--volume-group=%v" . | quote }}
+            {{- end }}
+          {{- include "urbd.stopNotice" . | nindent 10 }}
           env:
+            {{- include "urbd.stopNoticeEnv" . | nindent 12 }}
             - name: NODE_NAME
               valueFrom:
                 fieldRef: {fieldPath: spec.nodeName}

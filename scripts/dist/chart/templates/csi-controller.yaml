@@ -1,5 +1,19 @@
 {{- if include "urbd.hasDriver" . }}
 {{- $name := printf "%s-csi-controller" (include "urbd.name" .) }}
+{{- $witness := .Values.csi.witness | default dict }}
+{{- if ne (len (compact (list $witness.token $witness.tokenSecret))) (empty $witness.address | ternary 0 1) }}
+{{- fail "a witness needs csi.witness.address, and one of csi.witness.token and csi.witness.tokenSecret" }}
+{{- end }}
+{{- with $witness.token }}
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ include "urbd.name" $ }}-csi-witness
+  namespace: {{ $.Release.Namespace }}
+data:
+  token: {{ b64enc . | quote }}
+---
+{{- end }}
 # Both pods watch for dead nodes. The one that holds the Lease changes volumes, and the other's sidecars wait.
 apiVersion: apps/v1
 kind: Deployment
@@ -47,6 +61,9 @@ spec:
             - --agent-port={{ .Values.csi.agent.port }}
             - {{ printf "--fail-over-after=%v" .Values.csi.controller.failOverAfter | quote }}
             - {{ printf "--rebuild-after=%v" .Values.csi.controller.rebuildAfter | quote }}
+            {{- with $witness.address }}
+            - {{ printf "--witness=%v" . | quote }}
+            {{- end }}
           {{- include "urbd.unprivileged" . | nindent 10 }}
           terminationMessagePolicy: FallbackToLogsOnError
           resources:
@@ -54,6 +71,9 @@ spec:
           volumeMounts:
             - {name: socket, mountPath: /csi}
             - {name: tls, mountPath: /tls, readOnly: true}
+            {{- if $witness.address }}
+            - {name: witness, mountPath: /witness, readOnly: true}
+            {{- end }}
         {{- range $sidecar, $flags := dict
           "provisioner" (list "--extra-create-metadata" "--default-fstype=ext4" "--kube-api-qps=50" "--kube-api-burst=100")
           "resizer" (list "--handle-volume-inuse-error=false") }}
@@ -72,4 +92,8 @@ spec:
           emptyDir: {}
         - name: tls
           secret: {secretName: {{ $name }}}
+        {{- if $witness.address }}
+        - name: witness
+          secret: {secretName: {{ $witness.tokenSecret | default (printf "%s-csi-witness" (include "urbd.name" .)) | quote }}}
+        {{- end }}
 {{- end }}

@@ -24,6 +24,9 @@ metadata:
 provisioner: {{ include "urbd.driver" $ }}
 parameters:
   copies: {{ .copies | quote }}
+  {{- with .volumeGroup }}
+  volumeGroup: {{ . | quote }}
+  {{- end }}
   csi.storage.k8s.io/fstype: {{ .fsType | quote }}
 reclaimPolicy: {{ .reclaimPolicy | quote }}
 # The pod's node gets one of the disks.

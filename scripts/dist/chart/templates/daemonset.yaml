@@ -54,9 +54,15 @@ spec:
             {{- if .Values.udevRulesDir }}
             - {name: URBD_UDEV_RULES_DIR, value: /udev-rules}
             {{- end }}
+            {{- if include "urbd.hasDriver" . }}
+            {{- include "urbd.stopNoticeEnv" . | nindent 12 }}
+            {{- end }}
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
+          {{- if include "urbd.hasDriver" . }}
+          {{- include "urbd.stopNotice" . | nindent 10 }}
+          {{- end }}
           securityContext: {privileged: true}
           terminationMessagePolicy: FallbackToLogsOnError
           resources:

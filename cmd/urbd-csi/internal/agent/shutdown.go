@@ -1,0 +1,155 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"net"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/moby/sys/mountinfo"
+	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
+	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/pause"
+)
+
+// This file keeps the I/O of a node that goes down without a drain from waiting for a daemon that has ended. The daemon
+// stays for as long as the node is Primary (cmd/urbd/shutdown.go), and the agent ends that.
+
+const (
+	// leavePatience is how long pods may take to end. The daemon waits ten seconds longer.
+	leavePatience = 45 * time.Second
+	// quorumPatience is how long I/O may wait meanwhile. The network may have gone first.
+	quorumPatience = 5 * time.Second
+	leavePeriod    = 100 * time.Millisecond
+)
+
+// Leave gives all volumes up, if the kubelet ends too. While that runs it could start a container on a folder that is not
+// mounted any more, and it starts another agent.
+func (a *Agent) Leave() {
+	ctx, cancel := context.WithTimeout(context.Background(), leavePatience)
+	defer cancel()
+	for !a.hasKubeletEnded() {
+		if pause.For(ctx, leavePeriod) != nil {
+			return
+		}
+	}
+	ids, err := heldIDs()
+	a.log.Info().Err(err).Msg("the kubelet has ended: giving all volumes up")
+	var all sync.WaitGroup
+	for _, id := range ids {
+		all.Go(func() {
+			if err := a.giveUp(ctx, id); err != nil {
+				a.log.Warn().Str("volume", id).Err(err).Msg("the volume was not given up")
+			}
+		})
+	}
+	all.Wait()
+}
+
+func (a *Agent) hasKubeletEnded() bool {
+	sockets := a.KubeletDir + "/pod-resources"
+	conn, err := net.Dial("unix", sockets+"/kubelet.sock")
+	if err == nil {
+		_ = conn.Close() // Nothing was sent.
+	}
+	_, noFolder := os.Stat(sockets) // Without the folder, nothing is known of the kubelet.
+	return noFolder == nil && (errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, os.ErrNotExist))
+}
+
+// giveUp demotes this node when the last container has let go of a volume. If that cannot be waited for, its I/O fails.
+func (a *Agent) giveUp(ctx context.Context, id string) error {
+	if r, err := running(id); err != nil || r == nil || r.Info.Role != genl.RolePrimary {
+		return err
+	}
+	device, err := a.device(ctx, id)
+	if err != nil {
+		return err
+	}
+	ended := make(chan error, 1)
+	go func() { // Each step may wait for quorum.
+		flush(device) // The network may not last until the pods have ended.
+		err := retry(ctx, func() error {
+			if err := a.unmountAll(device); err != nil {
+				return err
+			}
+			return a.release(ctx, id)
+		})
+		if err != nil {
+			flush(device)
+		}
+		ended <- err
+	}()
+	for hopeful := time.Now(); time.Since(hopeful) < quorumPatience; {
+		select {
+		case err := <-ended:
+			if err == nil {
+				return nil
+			}
+			hopeful = time.Time{}
+		case <-time.After(leavePeriod):
+			if ctx.Err() == nil && hasQuorum(id) {
+				hopeful = time.Now()
+			}
+		}
+	}
+	a.log.Warn().Str("volume", id).Msg("the volume is still in use or has no quorum: its I/O fails from now on")
+	return adm(context.WithoutCancel(ctx), "secondary", "--force", id)
+}
+
+func hasQuorum(id string) bool {
+	r, _ := running(id) // Without a daemon there is none.
+	return describe(&volume.Copy{}, r).IsQuorate()
+}
+
+// flush writes what the kernel has cached of a device and of its file system, as far as that is possible.
+func flush(device string) {
+	if f, err := os.Open(device); err == nil {
+		_ = unix.IoctlSetInt(int(f.Fd()), unix.BLKFLSBUF, 0)
+		_ = f.Sync()
+		_ = f.Close()
+	}
+}
+
+// unmountAll removes the node's mounts of a file system. Each container has its own, and the last of them ends the file system.
+func (a *Agent) unmountAll(device string) error {
+	paths, err := mountsOf(device)
+	for _, path := range slices.Backward(paths) {
+		if strings.HasPrefix(path, a.KubeletDir+"/") {
+			err = errors.Join(err, a.unmount(path))
+		}
+	}
+	return err
+}
+
+// mountsOf returns where the file system of a device is mounted.
+func mountsOf(device string) (paths []string, err error) {
+	found, err := mountinfo.GetMounts(func(m *mountinfo.Info) (skip, stop bool) { return m.Source != device, false })
+	for _, m := range found {
+		if !slices.Contains(paths, m.Mountpoint) {
+			paths = append(paths, m.Mountpoint)
+		}
+	}
+	return paths, err
+}
+
+// unstageIfUnused does at once what the kubelet would ask for next, if a file system has no mount but its staging path. A
+// kubelet that shuts its node down waits only for the pods' mounts before it stops the daemon.
+func (a *Agent) unstageIfUnused(ctx context.Context, id, device string) error {
+	return a.locked(ctx, id, func() error {
+		paths, err := mountsOf(device)
+		if err != nil || len(paths) != 1 || !hasQuorum(id) {
+			return err
+		}
+		if err := a.unmount(paths[0]); err != nil {
+			return err
+		}
+		return a.release(ctx, id)
+	})
+}
