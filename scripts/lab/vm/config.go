@@ -24,6 +24,7 @@ type Config struct {
 	Accel  string        // "tcg" (default), "kvm", or "icount": emulated, each instruction takes 2 ns whatever else this machine does; "icount-warp" also skips idle time
 	Disks  []Disk        // /dev/vda, /dev/vdb ...
 	Shares []string      // directories of the host, writable in the guest under the same path
+	Tap    string        // a tap device of the host, which becomes eth0; "" for no network
 	Hung   time.Duration // panic when a task sleeps uninterruptibly for longer, 0 for never
 	Append string        // more kernel parameters
 

@@ -30,6 +30,9 @@ func (c *Config) qemuArgs(k Kernel, work, result string) ([]string, error) {
 	for i, dir := range c.Shares {
 		a = append(a, folder(fmt.Sprintf("share%d", i), dir, false)...)
 	}
+	if c.Tap != "" {
+		a = append(a, "-netdev", "tap,id=net,script=no,downscript=no,ifname="+escape(c.Tap), "-device", "virtio-net-pci,netdev=net,romfile=")
+	}
 	for i := range c.Disks {
 		d, err := c.Disks[i].args(work, i)
 		if err != nil {

@@ -7,7 +7,7 @@
 // The machine sees the files of this one; what it writes is gone afterwards, except
 // below /result (flags -result, -keep) and the directories named with -share. /tmp,
 // /run and /dev are its own: of these it sees the working directory alone. It has
-// no network. Output is live, the exit status is the command's; 124 means that
+// no network without -tap. Output is live, the exit status is the command's; 124 means that
 // -timeout ran out, 125 that the machine itself failed.
 //
 // The kernel is Debian's 6.12. URBD_GUEST_KERNEL=backports takes the newest of the stable
@@ -53,6 +53,7 @@ func parse() vm.Config {
 	flag.DurationVar(&c.Timeout, "timeout", 10*time.Minute, "end the machine after this time, 0 for never")
 	flag.DurationVar(&c.Hung, "hung", 0, "panic if a task sleeps uninterruptibly for longer, 0 for never")
 	flag.StringVar(&c.Append, "append", "", "more kernel parameters")
+	flag.StringVar(&c.Tap, "tap", "", "tap `device` of this machine that is eth0 in the guest")
 	flag.StringVar(&c.Result, "result", "", "directory that is /result in the machine, kept")
 	flag.BoolVar(&c.Keep, "keep", false, "keep the temporary result directory")
 	flag.BoolVar(&c.Shell, "shell", false, "an interactive shell instead of a command")

@@ -7,7 +7,7 @@
 #
 # Sourcing starts the script once more in pid, mount and network namespaces of its own, for $LIMIT
 # seconds (600) at most. Processes, links and mounts go with the script. Node a is 10.9.0.1, and
-# its pods are in 10.10.1.0/24. With KEEP=1 the folder $RIG with the logs stays.
+# its pods are in 10.10.1.0/24; "ADDRESS=10.9.0.N boot a" gives it another address. With KEEP=1 the folder $RIG with the logs stays.
 
 if [ -z "${RIG:-}" ]; then
 	RIG=$(mktemp -d) || exit 2
@@ -27,12 +27,13 @@ if [ -z "${RIG:-}" ]; then
 	exit
 fi
 
-export KUBECONFIG=$RIG/admin.conf HOME=$RIG
+export KUBECONFIG=$RIG/admin.conf REAL_HOME=$HOME HOME=$RIG
 unset http_proxy https_proxy HTTP_PROXY HTTPS_PROXY
 mkdir -p "$RIG/images"
 [ $$ != 1 ] || mount -t tmpfs rig /run
 
 num() { echo $(($(printf %d "'$1") - 96)); }
+address_of() { cat "$RIG/$1/address" 2>/dev/null || echo "10.9.0.$(num "$1")"; }
 say() { echo "[$SECONDS s] $*"; }
 fail() { say "FAILED: $*"; exit 1; }
 quiet() { "$@" >/dev/null 2>&1; }
@@ -93,13 +94,13 @@ api_server() {
 	await quiet curl -fs --cacert "$RIG/api.crt" https://10.9.0.254/readyz || fail "no API server: $(tail -1 "$RIG/apiserver.log")"
 }
 
-# image NAME FOLDER: makes the image localhost/NAME:rig. Nodes import it at their first boot.
+# image NAME FOLDER [COMMAND]: makes the image localhost/NAME:rig. Nodes import it at their first boot.
 image() {
-	local d
+	local d command=${3:-'"Cmd": ["sleep", "2147483647"]'}
 	d=$(mktemp -d "$RIG/image.XXXX")
 	tar -C "$2" -cf "$d/layer.tar" .
 	echo '{"architecture": "'"$(dpkg --print-architecture)"'", "os": "linux",
-		"config": {"Env": ["PATH=/usr/sbin:/usr/bin:/sbin:/bin"], "Cmd": ["sleep", "2147483647"]},
+		"config": {"Env": ["PATH=/usr/sbin:/usr/bin:/sbin:/bin"], '"$command"'},
 		"rootfs": {"type": "layers", "diff_ids": ["sha256:'"$(sha256sum <"$d/layer.tar" | cut -c-64)"'"]}}' >"$d/config.json"
 	echo '[{"Config": "config.json", "RepoTags": ["localhost/'"$1"':rig"], "Layers": ["layer.tar"]}]' >"$d/manifest.json"
 	tar -C "$d" -cf "$RIG/images/$1.tar" manifest.json config.json layer.tar && rm -r "$d"
@@ -144,9 +145,13 @@ boot() {
 	for n in "${pids[@]}"; do wait "$n" || exit; done
 }
 boot_one() {
-	local n=$1 i d=$RIG/$1 p f
+	local n=$1 i d=$RIG/$1 p f address
 	i=$(num "$n")
+	# A boot leaves no cgroup. The kubelet would wait three seconds for the container of each, before it starts any pod.
+	[ ! -e "$RIG_CGROUP/$n" ] || await quiet find "$RIG_CGROUP/$n" -depth -type d -delete || fail "node $n still has processes"
 	mkdir -p "$d"/{lib,cni} "$RIG_CGROUP/$n/system"
+	[ -z "${ADDRESS:-}" ] || echo "$ADDRESS" >"$d/address"
+	address=$(address_of "$n")
 	rm -f "$d/there"
 	# The cgroup namespace begins at the node's cgroup, so the node sees no other.
 	(
@@ -162,13 +167,13 @@ boot_one() {
 	ip -b - <<-END
 		link set to-$n up
 		addr add 10.9.0.254/32 dev to-$n
-		route add 10.9.0.$i dev to-$n
-		route add 10.10.$i.0/24 via 10.9.0.$i
+		route add $address dev to-$n
+		route add 10.10.$i.0/24 via $address
 	END
 	on "$n" ip -b - <<-END
 		link set lo up
 		link set eth0 up
-		addr add 10.9.0.$i/32 dev eth0
+		addr add $address/32 dev eth0
 		route add 10.9.0.254 dev eth0
 		route add default via 10.9.0.254
 	END
@@ -206,7 +211,7 @@ boot_one() {
 	on "$n" sh -c "containerd -c '$d/containerd.toml' >>'$d/containerd.log' 2>&1 &"
 	await quiet on "$n" ctr version || fail "containerd on $n: $(tail -1 "$d/containerd.log")"
 	[ -e "$d/kubelet.log" ] || for f in "$RIG"/images/*.tar; do import "$n" "$f"; done
-	on "$n" sh -c "kubelet --config='$d/kubelet.yaml' --kubeconfig='$RIG/system:node:$n.conf' --node-ip=10.9.0.$i >>'$d/kubelet.log' 2>&1 &"
+	on "$n" sh -c "kubelet --config='$d/kubelet.yaml' --kubeconfig='$RIG/system:node:$n.conf' --node-ip=$address >>'$d/kubelet.log' 2>&1 &"
 }
 ready() {
 	await quiet kubectl get node "$@" && quiet kubectl wait --timeout=120s --for=condition=Ready node "$@" &&
@@ -214,12 +219,28 @@ ready() {
 }
 
 # cut_off NODE, mend NODE: all its packets vanish. crash NODE: its power fails; "boot" starts it again.
-cut_off() { ip rule add iif "to-$1" blackhole pref 5; ip rule add to "10.9.0.$(num "$1")" blackhole pref 5; }
-mend() { ip rule del iif "to-$1" blackhole pref 5; ip rule del to "10.9.0.$(num "$1")" blackhole pref 5; }
+cut_off() { ip rule add iif "to-$1" blackhole pref 5; ip rule add to "$(address_of "$1")" blackhole pref 5; }
+mend() { ip rule del iif "to-$1" blackhole pref 5; ip rule del to "$(address_of "$1")" blackhole pref 5; }
 crash() {
 	ip link del "to-$1"
 	echo 1 >"$RIG_CGROUP/$1/cgroup.kill"
 	rm "$RIG/$1/pid"
+}
+
+# shut_down NODE PROGRAMS: as systemd does it, the kubelet, containerd and each process of each container get SIGTERM at
+# once. When the PROGRAMS, a pattern, have ended by themselves, the rest is killed. "crash" then switches the node off.
+# shellcheck disable=SC2046
+shut_down() {
+	quiet kill -TERM $(stopped_by_init "$1")
+	PATIENCE=90 await has_none "$1" "$2" || fail "$2 keeps $1 from shutting down"
+	quiet kill -KILL $(stopped_by_init "$1")
+	PATIENCE=30 await has_none "$1" . || fail "these hang on $1: $(ps -o stat,args -p "$(stopped_by_init "$1" | paste -sd,)")"
+}
+has_none() { ! stopped_by_init "$1" | sed 's|.*|/proc/&/comm|' | xargs -r cat 2>/dev/null | grep -q "$2"; }
+stopped_by_init() {
+	local pid
+	for pid in $(cat "$RIG_CGROUP/$1/system/cgroup.procs"); do grep -qsxE 'kubelet|containerd' "/proc/$pid/comm" && echo "$pid"; done
+	find "$RIG_CGROUP/$1" -mindepth 2 -name cgroup.procs -not -path '*/system/*' -exec cat {} + 2>/dev/null
 }
 
 # pause NODE, resume NODE: all its processes stand still, as those of a virtual machine can.

@@ -2,7 +2,7 @@
 # Puts urbd on the cluster of rig.sh, as the manual says, and has the load and its judge.
 #
 # The nodes have no ublk. So the daemons serve NBD sockets, of which nbdfuse and a loop device make block
-# devices. Such a device does not outlast its daemon, and shows a growth only when it is made again.
+# devices. Such a device waits for the next daemon as ublk's does, but shows a growth only when it is made again.
 
 top=$(realpath "$(dirname "${BASH_SOURCE[0]}")/../../..")
 
@@ -15,7 +15,7 @@ cluster() {
 	# The helper leaves the agent's container, so that the devices outlast an agent as ublk's do.
 	cat >"$RIG/tools/nbd" <<-END
 		#!/tools/busybox sh
-		PATH=/usr/sbin:/usr/bin:/sbin:/bin exec /tools/busybox nsenter -t 1 -m -- /bin/sh -c 'echo 0 >/sys/fs/cgroup/system/cgroup.procs && exec "\$0" "\$@"' '$top/cmd/urbd-csi/testdata/nbd-helper' "\$@"
+		NBD_RECONNECT=1 PATH=/usr/sbin:/usr/bin:/sbin:/bin exec /tools/busybox nsenter -t 1 -m -- /bin/sh -c 'echo 0 >/sys/fs/cgroup/system/cgroup.procs && exec "\$0" "\$@"' '$top/cmd/urbd-csi/testdata/nbd-helper' "\$@"
 	END
 	chmod +x "$RIG/tools/nbd"
 	local chart=$RIG/scripts/dist/chart
@@ -27,17 +27,17 @@ cluster() {
 	ready "$@"
 }
 
-# manual HEADING: runs the commands below a heading of the manual's page.
+# manual HEADING [ARGUMENT OF SED]...: runs the commands below a heading of the manual's page.
 manual() {
 	awk -v heading="$1" '/^#/ && !code { wanted = substr($0, index($0, " ") + 1) == heading } /^```/ { code = $0 == "```sh"; next } code && wanted' \
-		"$top/docs/kubernetes.md" | sed -e 's|REGISTRY/|localhost/|' -e 's|image: busybox|image: localhost/busybox:rig|' >"$RIG/manual.sh"
+		"$top/docs/kubernetes.md" | sed -e 's|REGISTRY/|localhost/|' -e 's|image: busybox|image: localhost/busybox:rig|' "${@:2}" >"$RIG/manual.sh"
 	[ -s "$RIG/manual.sh" ] && (cd "$RIG" && bash -e manual.sh) || fail "the manual's '$1'"
 }
 
 rolled_out() {
 	local part
 	for part in daemonset/urbd daemonset/urbd-csi-agent deployment/urbd-csi-controller; do
-		quiet kubectl -n urbd rollout status --timeout=300s "$part" || fail "$part: $(story)"
+		quiet kubectl -n urbd rollout status --timeout=600s "$part" || fail "$part: $(story)"
 	done
 }
 
@@ -53,6 +53,26 @@ story() {
 	health
 } 2>&1
 
+has_event() { kubectl get events --field-selector "involvedObject.name=$1" 2>/dev/null | grep -q "$2"; }
+is_clean() { [ -z "$(find "$RIG"/?/lib/urbd -name '*pvc-*'; kubectl get -A -o name pv; kubectl -n urbd get -o name secrets -l urbd.github.io/volume)" ]; }
+
+# next_image NODE...: gives the image a second name there.
+next_image() {
+	local node
+	for node; do quiet on "$node" ctr -n k8s.io images tag localhost/urbd:0.5 localhost/urbd:next || fail "the next image on $node"; done
+}
+
+# upgrade: gives all parts that image, and fails if that has ended a pod of the default namespace.
+upgrade() {
+	local before
+	lives() { kubectl get pods -o 'jsonpath={.items[*].metadata.uid} {..restartCount}'; }
+	before=$(lives)
+	quiet helm upgrade urbd "$RIG/scripts/dist/chart" -n urbd --reuse-values --set image.tag=next || fail "the upgrade: $(story)"
+	rolled_out
+	healthy
+	[ "$(lives)" = "$before" ] || fail "the upgrade has ended a pod: $(story)"
+}
+
 since() { echo "$(($(date +%s%3N) - $1)) ms"; }
 
 # claim NAME SPEC, class NAME PARAMETERS: make these objects.
@@ -64,7 +84,8 @@ class() {
 }
 
 # writers NAME COUNT [CLASS]: a StatefulSet whose pods append numbered records to a file of their volume. A record is
-# noted in $RIG/answered/POD, with its node, only after its flush has been answered.
+# noted in $RIG/answered/POD, with its node, only after its flush has been answered. Two seconds after SIGTERM a pod writes
+# the file "last", and does not flush it.
 writers() {
 	mkdir -p "$RIG/answered"
 	kubectl apply -f - >/dev/null <<-END || fail "the StatefulSet $1"
@@ -72,10 +93,10 @@ writers() {
 		  replicas: $2, podManagementPolicy: Parallel, selector: {matchLabels: {app: $1}},
 		  volumeClaimTemplates: [{metadata: {name: data}, spec: {storageClassName: ${3:-urbd}, accessModes: [ReadWriteOnce], resources: {requests: {storage: 320Mi}}}}],
 		  template: {metadata: {labels: {app: $1}}, spec: {
-		    terminationGracePeriodSeconds: 1,
+		    terminationGracePeriodSeconds: 1, tolerations: [{key: guest, operator: Exists}],
 		    containers: [{name: writer, image: "localhost/busybox:rig",
 		      env: [{name: NODE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}],
-		      command: [sh, -c, 'touch /data/log && i=\$(wc -l </data/log) || exit;
+		      command: [sh, -c, 'touch /data/log && i=\$(wc -l </data/log) || exit; trap "sleep 2; echo \$NODE >/data/last; exit" TERM;
 		        while i=\$((i + 1)); echo \$i \$NODE >>/data/log && sync /data/log /data; do echo \$i \$NODE >>/answered/\$HOSTNAME; sleep 0.2; done'],
 		      volumeMounts: [{name: data, mountPath: /data}, {name: answered, mountPath: /answered}]}],
 		    volumes: [{name: answered, hostPath: {path: $RIG/answered}}]}}}}

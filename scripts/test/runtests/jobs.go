@@ -57,8 +57,8 @@ var jobs = []job{
 		commands: []string{"scripts/test/debian-units"},
 	},
 	{
-		name: "csi", about: "the driver for Kubernetes on real daemons, without kubelets: a fail-over, rebuilds, and the time of 50 claims",
-		commands: []string{"go -C cmd/urbd-csi test -count=1 -v -timeout 30m -run ^TestFailOverAndRebuilding$ -bench . -benchtime 1x . -long"},
+		name: "csi", about: "the driver for Kubernetes on real daemons, without kubelets: a fail-over, rebuilds, witnesses, addresses, and the time of 50 claims",
+		commands: []string{"go -C cmd/urbd-csi test -count=1 -v -timeout 30m -run ^TestLong -bench . -benchtime 1x . -long"},
 	},
 	{
 		name: "scenarios", about: "lists the situations of DRBD 9 clusters that have no test yet",
@@ -175,7 +175,18 @@ var jobs = []job{
 	{
 		name: "claims", about: "the life of Kubernetes' claims under three real kubelets",
 		variables: []variable{{"KUBE_BIN", ""}},
-		commands:  []string{kubeletDeps, imageOfChart, "env KUBE_BIN=$KUBE_BIN scripts/test/kubelets/claims"},
+		commands:  []string{kubeletDeps, imageOfChart, "env KUBE_BIN=$KUBE_BIN scripts/test/kubelets/claims", "env KUBE_BIN=$KUBE_BIN scripts/test/kubelets/pair"},
+	},
+	{
+		name: "claims-ublk", about: "pods on ublk devices and LVM in a guest, through an upgrade, a growth and a shutdown",
+		variables: []variable{{"KUBE_BIN", ""}},
+		commands: []string{kubeletDeps, imageOfChart, "go build -o out/guest-program ./scripts/test/guest", "env URBD_GUEST_KERNEL=backports out/guest-program -- true",
+			"env KUBE_BIN=$KUBE_BIN URBD_GUEST_KERNEL=backports GUEST=out/guest-program scripts/test/kubelets/ublk"},
+	},
+	{
+		name: "claims-external", about: "Kubernetes' own tests of a storage driver",
+		variables: []variable{{"KUBE_BIN", ""}},
+		commands:  []string{kubeletDeps, imageOfChart, "env KUBE_BIN=$KUBE_BIN scripts/test/kubelets/external"},
 	},
 	{
 		name: "claims-storm", about: "pods write while nodes, the CSI driver and the API server fail",
@@ -213,7 +224,7 @@ const (
 	guestTest      = "go run ./scripts/test/guesttest "
 	longGuestTest  = guestTest + "-cpus 2 -timeout 3h "
 	kubernetesTest = "go test -count=1 -v -timeout 2h -tags ecosystem ./scripts/test/native/kubernetes "
-	kubeletDeps    = deps + " containerd containernetworking-plugins curl"
+	kubeletDeps    = deps + " containerd containernetworking-plugins curl qemu-utils"
 	imageOfChart   = "make image ARCHES=amd64 VERSION=0.5"
 	chartTest      = kubernetesTest + "-run ^TestChart$"
 	blockstorTest  = "env BLOCKSTOR=$BLOCKSTOR " + kubernetesTest + "-run ^TestBlockstor$"
