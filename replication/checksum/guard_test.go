@@ -13,6 +13,9 @@ type plainDisk struct {
 	writes  int
 	taken   int
 	now     int64
+
+	holdsPages bool // The write of a page does not end by itself.
+	held       *IO
 }
 
 func newPlainDisk(p Plan) *plainDisk {
@@ -37,7 +40,9 @@ func (d *plainDisk) Issue(x *IO) {
 	if x.Kind == Write {
 		d.writes++
 	}
-	if d.g != nil {
+	if x.job == writingPage && d.holdsPages {
+		d.held = x
+	} else if d.g != nil {
 		d.g.Done(x, 0)
 	}
 }
@@ -138,5 +143,22 @@ func TestAreaIsSmallAndCoversTheData(t *testing.T) {
 		if at := a.pageAt(last/regionBlocks, int(last/pageBlocks%regionPages)); at >= a.LabelAt() {
 			t.Errorf("on %d bytes the last page lies at %d, and the label at %d", end, at, a.LabelAt())
 		}
+	}
+}
+
+func TestAPageDoesNotChangeWhileItIsWritten(t *testing.T) {
+	d := newPlainDisk(testPlan(t))
+	d.do(t, Write, 0, make([]byte, BlockBytes))
+	d.holdsPages = true
+	d.g.Settle(func() {})
+	before := bytes.Clone(d.held.Mem)
+	d.g.Start(&Request{ID: 2, Kind: Write, Off: BlockBytes, Bytes: BlockBytes, Mem: make([]byte, BlockBytes)})
+	if !bytes.Equal(d.held.Mem, before) {
+		t.Fatal("the page has changed")
+	}
+	d.holdsPages = false
+	d.g.Done(d.held, 0)
+	if s := d.g.Stats(); s.Known != 2 {
+		t.Fatalf("%d sums are known after the page's write, want 2", s.Known)
 	}
 }

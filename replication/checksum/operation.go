@@ -95,6 +95,8 @@ func (g *Guard) advance(o *op) (isWaiting bool) {
 		return true
 	case o.pending > 0:
 		return false
+	case o.kind.changesRegion() && o.meetsPageWrite():
+		return true
 	case o.kind.reads():
 		return g.endRead(o)
 	}

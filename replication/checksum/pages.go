@@ -49,7 +49,20 @@ func (g *Guard) loaded(s *slot, errno int32) {
 	}
 }
 
-// writePage begins to write a dirty page. The page may change meanwhile, and is dirty again then.
+// meetsPageWrite reports whether a page of a request is being written. It must not change meanwhile, because a disk with
+// checksums of its own would fail that write.
+func (o *op) meetsPageWrite() bool {
+	for _, r := range o.regions {
+		for page := 0; r.writing > 0 && page < regionPages; page++ {
+			if p := r.pages[page]; p != nil && p.isWriting && blocksOfPage(r.number*regionPages+uint64(page)).overlaps(o.touched) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// writePage begins to write a dirty page.
 func (g *Guard) writePage(p *slot) {
 	r := p.region
 	if p.isDirty = false; r.known[p.page] == 0 {
