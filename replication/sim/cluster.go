@@ -191,6 +191,9 @@ func (c *Cluster) request(v *Volume) *operation {
 			at += half
 		}
 	}
+	if c.sumDice != nil && c.sumDice.Chance(0.6) && c.upper == nil { // Only whole blocks get checksums.
+		at, n = unit.BitOf(at).Sector(), max(n, unit.SectorsPerBit)
+	}
 	return v.Submit(op, at, n, flushes && wantsFUA(op, at, &c.rng), nil)
 }
 

@@ -81,7 +81,10 @@ func LiveCluster(o Options) (l Life) {
 	if o.Aimed {
 		s.takeAim(o.Seed, o.calm)
 	}
-	if s.hasRot = o.Rot; o.Rot || o.Sick {
+	if o.Checksums {
+		s.keepSums(o.Seed)
+	}
+	if s.hasRot = o.Rot || o.Checksums; s.hasRot || o.Sick {
 		s.answerLooks()
 		defer s.endJobs()
 	}
@@ -168,6 +171,9 @@ func (s *saga) chapter() {
 	s.resumePromise()
 	if s.hasRot {
 		s.scrubWholeCluster()
+	}
+	if all := s.inUse(); s.sumDice != nil && len(all) == 1 {
+		s.proveSums(all[0], s.repair)
 	}
 }
 
@@ -296,6 +302,7 @@ func (s *saga) look() {
 	if s.hasRot {
 		s.decay()
 	}
+	s.rotSummedBlocks()
 	target := s.awaitChange()
 	if len(s.inUse()) == 0 && s.dice.Chance(0.5) {
 		s.promote(cmp.Or(target, s.anyNode()))

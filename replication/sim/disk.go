@@ -18,6 +18,7 @@ type Disk struct {
 	cache  []write     // The writes that are completed but not flushed, oldest first.
 	flying []*write    // The writes and flushes in flight, oldest first.
 	trust  trust
+	ledger ledger
 
 	Volatile bool
 	Min, Max int64 // The shortest and the longest duration of an I/O, in ns.
@@ -29,7 +30,7 @@ type Disk struct {
 	reportsLossAt int64 // At this time the disk reports the error of the last flush that has dropped its cache.
 
 	unreadable, unwritable []sectorRange          // Bad sectors. Overwriting an unreadable range repairs it.
-	rotten                 map[unit.Sector]uint64 // What looks read in the place of these sectors; see rot.go.
+	rotten                 map[unit.Sector]uint64 // What is read in the place of these sectors; see rot.go.
 	full                   bool                   // Writes of data fail for lack of space.
 	stuck                  int64                  // No new I/O completes before this time.
 
@@ -87,6 +88,7 @@ func (d *Disk) wipe() {
 	d.flush(len(d.cache))
 	clear(d.now.data)
 	clear(d.stable.data)
+	d.setSeal(0)
 }
 
 // ill tells whether some I/O may fail.
@@ -160,18 +162,21 @@ func (d *Disk) errno(op replication.Op, from unit.Sector, n int) int32 {
 type content struct {
 	data []uint64
 	meta []byte
+	sums []byte // The area of the checksums, in lives that have them.
+	seal uint64 // The seal under which that area counts, or 0.
 }
 
 func (c content) clone() content {
-	return content{append([]uint64(nil), c.data...), append([]byte(nil), c.meta...)}
+	return content{append([]uint64(nil), c.data...), append([]byte(nil), c.meta...), append([]byte(nil), c.sums...), c.seal}
 }
 
-// write is a write of data if data is set, a write of meta data if meta is set, and otherwise a flush.
+// write is a write of data, of meta data or of checksums, if data, meta or sums is set. Otherwise it is a flush.
 type write struct {
 	sector  unit.Sector
 	data    []uint64
-	off     uint64 // The offset of meta, in bytes from Disk.base.
+	off     uint64 // The offset of meta, in bytes from Disk.base, or that of sums in their area.
 	meta    []byte
+	sums    []byte
 	durable bool
 	covers  int // How many entries of the cache this operation makes stable if it flushes.
 
@@ -180,7 +185,7 @@ type write struct {
 }
 
 func newDisk(w *World, data, meta unit.Sector) *Disk {
-	c := content{make([]uint64, data), make([]byte, meta.Bytes())}
+	c := content{data: make([]uint64, data), meta: make([]byte, meta.Bytes())}
 	return &Disk{w: w, base: data, now: c, stable: c.clone(), Min: 50e3, Max: 400e3}
 }
 
@@ -190,6 +195,9 @@ func (c *content) apply(x *write) {
 	}
 	if x.meta != nil {
 		copy(c.meta[x.off:], x.meta)
+	}
+	if x.sums != nil {
+		copy(c.sums[x.off:], x.sums)
 	}
 }
 
@@ -296,6 +304,11 @@ func (d *Disk) tear(x *write, keep int) {
 	for i := 0; i < len(x.meta); i += unit.SectorSize {
 		if takes() {
 			copy(d.stable.meta[x.off+uint64(i):], x.meta[i:min(i+unit.SectorSize, len(x.meta))])
+		}
+	}
+	for i := 0; i < len(x.sums); i += unit.SectorSize {
+		if takes() {
+			copy(d.stable.sums[x.off+uint64(i):], x.sums[i:i+unit.SectorSize])
 		}
 	}
 }

@@ -53,6 +53,8 @@ type Options struct {
 	Sick bool
 	// Rot gives a cluster's disks bad sectors and silent rot, and has scrubs meet all other troubles.
 	Rot bool
+	// Checksums has most disks keep checksums, and lets every read meet rot. A cluster's life then has all of Rot too.
+	Checksums bool
 	// Lossy has the network lose segments, so that any packet may hold up its stream for a fifth of a second.
 	Lossy bool
 	// An aimed life with calm has no promoters after its faults, and never fills the history of generations. Older
@@ -111,7 +113,10 @@ func Simulate(seed uint64, chapters int, log func(string)) (Coverage, *Failure) 
 // Live simulates the life of a pair that o selects, and returns the result.
 func Live(o Options) (l Life) {
 	s := newStory(o)
-	if o.Level >= 124 && o.Seed%10 == 9 {
+	if o.Checksums {
+		s.keepSums(o.Seed)
+		defer s.endJobs()
+	} else if o.Level >= 124 && o.Seed%10 == 9 {
 		s.Link.other = wire.Level{Version: 101, Features: s.Link.Features & (wire.Features84 | wire.FFFindings | wire.FFRanges | wire.FFGuesses)}
 	}
 	s.World.Log = o.Log
@@ -141,6 +146,9 @@ func Live(o Options) (l Life) {
 			s.trouble()
 		}
 		s.repair()
+	}
+	if o.Checksums {
+		s.proveSums(s.Primary(), s.repair)
 	}
 	return
 }

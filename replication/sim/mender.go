@@ -7,6 +7,7 @@ import (
 	"errors"
 	"iter"
 	"slices"
+	"sync"
 
 	"github.com/urbd/urbd/internal/scrub/mend"
 	"github.com/urbd/urbd/replication"
@@ -34,10 +35,15 @@ func (w *World) answerLooks() {
 // bytesOf returns the bytes that stand for the values of sectors.
 func bytesOf(values []uint64) []byte {
 	data := make([]byte, len(values)*unit.SectorSize)
+	putValues(data, values)
+	return data
+}
+
+// putValues is bytesOf for memory that is zero.
+func putValues(data []byte, values []uint64) {
 	for i, v := range values {
 		binary.BigEndian.PutUint64(data[i*unit.SectorSize:], v)
 	}
-	return data
 }
 
 func valuesOf(data []byte) (values []uint64) {
@@ -47,8 +53,14 @@ func valuesOf(data []byte) (values []uint64) {
 	return values
 }
 
+// lookBuffers are zero but for the values of their sectors. They save lives with scrubs a tenth of their time.
+var lookBuffers = sync.Pool{New: func() any { return new([maxBulk]byte) }}
+
 func sumOfLook(values []uint64) []byte {
-	sum := sha256.Sum256(bytesOf(values))
+	buffer := lookBuffers.Get().(*[maxBulk]byte)
+	defer lookBuffers.Put(buffer)
+	putValues(buffer[:], values)
+	sum := sha256.Sum256(buffer[:len(values)*unit.SectorSize])
 	return sum[:]
 }
 
@@ -132,10 +144,13 @@ func (v *Volume) look(r look.Request, data []byte, then func(look.Result)) {
 
 var outcomeNames = [...]string{"seen", "replaced", "changed", "dropped", "no good disk", "unsupported", "not Primary", "out of range"}
 
+// leastCopies is how many disks have to agree before one of them learns a checksum.
+const leastCopies = 2
+
 // scrub compares a range, and mends each block as policy says.
 func (v *Volume) scrub(r mend.Range, policy func(mend.Block) mend.Policy) *job {
 	return v.withCopies(func(ctx context.Context, copies mend.Volume) {
-		report, err := copies.Compare(ctx, r)
+		report, err := copies.Learn(ctx, r, leastCopies)
 		for _, b := range report.Blocks {
 			if err == nil {
 				_, err = copies.Mend(ctx, b, policy(b))
@@ -149,14 +164,15 @@ func onlyUnreadable(mend.Block) mend.Policy { return mend.Policy{} }
 // mendBadSectors has a Primary mend what the disk cannot read, now and again later, as the daemons do by their notes.
 func (v *Volume) mendBadSectors() {
 	n, life := v.n, v.n.life
-	if v.mendsInLife == life+1 {
+	if v.mendsInLife == life+1 && n.w.sumDice == nil { // Only lives with checksums count on a prompt mend.
 		return
 	}
 	v.mendsInLife = life + 1
-	pause := int64(Second)
+	v.mendLoops++
+	loop, pause := v.mendLoops, int64(Second)
 	var try func()
 	try = func() {
-		if n.life != life || n.Core == nil {
+		if n.life != life || n.Core == nil || v.mendLoops != loop {
 			return
 		}
 		d, _ := v.status()

@@ -42,6 +42,7 @@ func (n *Node) startMeta(m replication.MetaIO) {
 			n.w.Cover["error of meta data"]++
 			if m.Durable {
 				d.failFlush(d.metaLingers)
+				v.sums.cacheLostAfter(d.metaLingers)
 			}
 		} else {
 			if m.Durable {
@@ -57,17 +58,37 @@ func (n *Node) startMeta(m replication.MetaIO) {
 	})
 }
 
-// startDisk does one operation on data.
+// outcome is what has come of an operation on data.
+type outcome struct {
+	errno  int32
+	isHole bool
+	data   []uint64 // What a read has brought.
+	check  look.Check
+}
+
+// startDisk does one operation on data for the core.
 func (n *Node) startDisk(io replication.DiskIO) {
 	v := n.volume(io.Vol)
-	d := v.disk
 	if !v.attached {
 		n.w.failf("node %d: %v on volume %d without a disk", n.ID, io.Op, io.Vol)
 	}
 	sectors := int(io.Bytes / 512)
-	if io.Op != replication.OpFlush && (sectors == 0 || int(io.Sector)+sectors > len(d.now.data)) {
-		n.w.failf("node %d: %v of sectors %d+%d leaves the data area of %d", n.ID, io.Op, io.Sector, sectors, len(d.now.data))
+	if io.Op != replication.OpFlush && (sectors == 0 || int(io.Sector)+sectors > len(v.disk.now.data)) {
+		n.w.failf("node %d: %v of sectors %d+%d leaves the data area of %d", n.ID, io.Op, io.Sector, sectors, len(v.disk.now.data))
 	}
+	if v.sums != nil && io.Op != replication.OpFlush && io.Reading != look.AsIs {
+		v.sums.start(&io)
+		return
+	}
+	v.perform(&io, func(o outcome) {
+		v.showRot(&io, o.data)
+		v.tell(&io, o)
+	})
+}
+
+// perform gives an operation to the disk, and calls then at its end.
+func (v *Volume) perform(io *replication.DiskIO, then func(outcome)) {
+	n, d, sectors := v.n, v.disk, int(io.Bytes/512)
 	x := &write{sector: io.Sector, durable: io.FUA}
 	switch io.Op {
 	case replication.OpWrite:
@@ -76,17 +97,17 @@ func (n *Node) startDisk(io replication.DiskIO) {
 	case replication.OpDiscard, replication.OpWriteZeroes:
 		x.data = make([]uint64, sectors)
 	}
-	if x.isLogged = n.Core.IsLogged(&io); x.isLogged {
+	if x.isLogged = n.Core.IsLogged(io); x.isLogged {
 		v.judgeLoggedWrite(x)
 	}
-	hole := io.MapOnly && n.findHole(v, &io)
-	v.checkOverlap(&io)
+	hole := io.MapOnly && n.findHole(v, io)
+	v.checkOverlap(io)
 	d.begin(x)
-	v.ios = append(v.ios, io)
+	v.ios = append(v.ios, *io)
 	v.inflight++
 	life := n.life
-	latency := d.latencyOf(&io)
-	retry := d.retryOf(&io)
+	latency := d.latencyOf(io)
+	retry := d.retryOf(io)
 	n.w.after(latency+retry, func() {
 		if n.life != life {
 			return
@@ -95,7 +116,7 @@ func (n *Node) startDisk(io replication.DiskIO) {
 		v.inflight--
 		v.forget(io.ID)
 		if io.MapOnly {
-			n.step(&replication.Event{Kind: replication.EvDiskDone, ID: io.ID, Zero: hole})
+			then(outcome{isHole: hole})
 			return
 		}
 		if retry >= replication.SlowError && hits(d.unreadable, io.Sector, sectors) {
@@ -105,46 +126,29 @@ func (n *Node) startDisk(io replication.DiskIO) {
 		if n.life != life {
 			return
 		}
-		n.finishDisk(v, &io, x, sectors)
+		then(v.finish(io, x))
 	})
 }
 
-func (n *Node) finishDisk(v *Volume, io *replication.DiskIO, x *write, sectors int) {
-	d := v.disk
-	ev := replication.Event{Kind: replication.EvDiskDone, ID: io.ID}
-	ev.Errno = d.errno(io.Op, io.Sector, sectors)
+// finish has an operation take effect, or fail.
+func (v *Volume) finish(io *replication.DiskIO, x *write) (o outcome) {
+	n, d, sectors := v.n, v.disk, int(io.Bytes/512)
+	o.errno = d.errno(io.Op, io.Sector, sectors)
 	if io.Op == replication.OpFlush && x.overtaken {
-		ev.Errno = errIO
+		o.errno = errIO
 	}
-	if ev.Errno != 0 {
+	if o.errno != 0 {
 		n.w.Cover["error "+io.Op.String()]++
 		n.tracef("I/O error: %v %d+%d of volume %d", io.Op, io.Sector, sectors, io.Vol)
-		if io.Op != replication.OpRead {
-			v.noteFailedWrite()
-		}
-		isDigest := io.Sum != "" && io.Sum != look.Algorithm
-		v.digestFailed = v.digestFailed || isDigest
-		n.w.findsEqualBlocks = n.w.findsEqualBlocks || isDigest
-		if io.Op == replication.OpFlush {
-			d.failFlush(0)
-		}
 	}
 	switch {
 	case io.Op == replication.OpRead:
-		data := append([]uint64(nil), d.now.data[io.Sector:][:sectors]...)
-		v.showRot(io, data)
-		if io.Buf.Kind == replication.BufAlloc {
-			ev.Buf = n.takeBuf(data)
-		} else if ev.Errno == 0 {
-			copy(n.memory(io.Buf, sectors), data)
-		}
-		inspect(io, data, &ev)
-		n.raiseFalseAlarm(io, &ev)
+		o.data = append([]uint64(nil), d.now.data[io.Sector:][:sectors]...)
+	case io.Op == replication.OpFlush && o.errno != 0:
+		d.failFlush(0)
 	case io.Op == replication.OpFlush:
-		if ev.Errno == 0 {
-			d.flush(x.covers)
-		}
-	case ev.Errno == 0:
+		d.flush(x.covers)
+	case o.errno == 0:
 		x.data = append([]uint64(nil), x.data...)
 		for i, val := range x.data {
 			if val == poison {
@@ -153,6 +157,33 @@ func (n *Node) finishDisk(v *Volume, io *replication.DiskIO, x *write, sectors i
 		}
 		d.complete(*x)
 		d.rewritten(io.Sector, sectors)
+	}
+	return o
+}
+
+// tell gives the core the end of an operation.
+func (v *Volume) tell(io *replication.DiskIO, o outcome) {
+	n := v.n
+	ev := replication.Event{Kind: replication.EvDiskDone, ID: io.ID, Errno: o.errno, Zero: o.isHole, Check: o.check}
+	if o.errno != 0 {
+		if io.Op != replication.OpRead {
+			v.noteFailedWrite()
+		}
+		isDigest := io.Sum != "" && io.Sum != look.Algorithm
+		v.digestFailed = v.digestFailed || isDigest
+		n.w.findsEqualBlocks = n.w.findsEqualBlocks || isDigest
+		if io.Op == replication.OpFlush {
+			v.sums.cacheLost()
+		}
+	}
+	if io.Op == replication.OpRead && !io.MapOnly {
+		if io.Buf.Kind == replication.BufAlloc {
+			ev.Buf = n.takeBuf(o.data)
+		} else if o.errno == 0 {
+			copy(n.memory(io.Buf, len(o.data)), o.data)
+		}
+		inspect(io, o.data, &ev)
+		n.raiseFalseAlarm(io, &ev)
 	}
 	n.step(&ev)
 }

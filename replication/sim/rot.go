@@ -19,6 +19,8 @@ import (
 // would have to excuse both. As it is, they go on demanding the true data of every disk. A mend that lets a rotten or an
 // older copy win writes that value for good, and is found like any lost write.
 
+// In lives with Options.Checksums every read of a disk with checksums meets the rot: see sumsjudge.go.
+
 // rotMark is in the highest bits of each rotten value.
 const rotMark = 0xb0b0 << 48
 
@@ -34,12 +36,16 @@ func (d *Disk) rot(s unit.Sector) {
 
 // showRot changes the data of a read if it is for a look.
 func (v *Volume) showRot(io *replication.DiskIO, data []uint64) {
-	if len(v.disk.rotten) == 0 || !v.n.Core.ReadsForLook(io.ID) {
-		return
+	if len(v.disk.rotten) > 0 && v.n.Core.ReadsForLook(io.ID) {
+		v.disk.addRot(io.Sector, data)
 	}
-	for i := range data {
-		if value, ok := v.disk.rotten[io.Sector+unit.Sector(i)]; ok {
-			data[i] = value
+}
+
+// addRot changes data that were read from a sector on.
+func (d *Disk) addRot(from unit.Sector, data []uint64) {
+	for s, value := range d.rotten {
+		if s >= from && s < from+unit.Sector(len(data)) {
+			data[s-from] = value
 		}
 	}
 }
@@ -83,11 +89,11 @@ func (s *saga) decay() {
 }
 
 // repairing returns the policy of an operator who lets the majority win, and otherwise knows which copy is right.
-func (s *saga) repairing(vol int) func(mend.Block) mend.Policy {
+func (w *World) repairing(vol int) func(mend.Block) mend.Policy {
 	return func(b mend.Block) mend.Policy {
 		p := mend.Policy{Repair: true, Save: func(mend.Change) error { return nil }}
 		for _, c := range b.Copies {
-			d := s.Nodes[c.Node].vols[vol].disk
+			d := w.Nodes[c.Node].vols[vol].disk
 			hasTrueData := look.Sum(sumOfLook(d.now.data[unit.SectorsOf(b.Offset):][:b.Bytes/unit.SectorSize])) == c.Sum
 			if b.Outvoted() == nil && hasTrueData {
 				p.Keep = &c.Node

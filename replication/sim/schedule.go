@@ -43,6 +43,7 @@ func (s *Story) trouble() {
 	for range 20 + s.dice.Intn(60) {
 		s.know()
 		s.applications()
+		s.rotSummedBlocks()
 		if s.dice.Chance(0.25) {
 			s.something()
 		}

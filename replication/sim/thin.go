@@ -51,6 +51,11 @@ func (v *Volume) leaveOldData() {
 	}
 	v.n.w.Cover["a target with old data"]++
 	v.disk.flush(len(v.disk.cache))
+	v.disk.setSeal(0)
+	if v.sums != nil {
+		v.letSumsGo()
+		v.startSums()
+	}
 	for i := range min(v.n.used, v.disk.sectors()) {
 		v.disk.now.data[i], v.disk.stable.data[i] = oldData, oldData
 	}

@@ -27,6 +27,7 @@ func (s *Story) turmoil(chapter int) {
 			s.applications()
 			s.Run(s.dice.Between(0, 3e6))
 		}
+		s.rotSummedBlocks()
 		s.secondPrimary()
 		s.remake()
 		switch {

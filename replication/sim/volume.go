@@ -30,7 +30,8 @@ type Volume struct {
 	n           *Node
 	num         uint16
 	disk        *Disk
-	meta        *Disk // meta holds the meta data. It is the same as disk if they are internal.
+	meta        *Disk       // meta holds the meta data. It is the same as disk if they are internal.
+	sums        *storedSums // It is nil unless the disk is attached, and keeps checksums.
 	vote        voteFile
 	shape       md.Shape
 	place       mdfile.Place
@@ -44,6 +45,7 @@ type Volume struct {
 	logs        bool        // A journalling application has written, and will flush next.
 	inflight    int
 	mendsInLife int                  // This is Node.life + 1 while the daemon has bad sectors mended, or 0.
+	mendLoops   int                  // How often the daemon has begun that. Only the last loop goes on.
 	ios         []replication.DiskIO // These operations on the data area are in flight.
 	tags        [depth]tag
 	Limits      replication.QueueLimits
@@ -96,6 +98,7 @@ func (v *Volume) Attach(conf replication.DiskConf) *Pending {
 	limits := v.Limits
 	limits.VolatileCache = v.disk.Volatile
 	v.attached, v.found = true, f.Super.CurrentUUID&^uuid.PrimaryBit
+	v.startSums()
 	p := v.n.Command(replication.Command{Kind: replication.CmdAttach, Vol: int(v.num), Attach: &replication.Attach{
 		Super: f.Super, Layout: f.Layout, Bitmap: bm, Limits: limits, Conf: conf, Tally: f.Tally(),
 		Pages: make([]byte, replication.MetaPages*md.BlockSize), MaxSize: min(f.Layout.MaxData, v.disk.sectors()-v.unmade)}})
@@ -136,6 +139,7 @@ func (v *Volume) detached() {
 		v.n.w.failf("node %d: volume %d is detached with %d I/Os in flight", v.n.ID, v.num, v.inflight)
 	}
 	v.attached = false
+	v.letSumsGo()
 }
 
 // die applies the death of the process to the volume's disks, or a power cut if power is true.
@@ -148,7 +152,7 @@ func (v *Volume) die(power bool) {
 		}
 	}
 	v.had = v.attached
-	v.attached, v.inflight, v.ios = false, 0, nil
+	v.attached, v.inflight, v.ios, v.sums = false, 0, nil, nil
 }
 
 // abandon removes the block device. The requests in flight are never answered.

@@ -43,6 +43,7 @@ var (
 	wide     = flag.Bool("wide", false, "with -cluster: the volume has more extents than the activity log has slots")
 	races    = flag.Bool("races", false, "with -cluster: short troubles happen while a write has reached only some disks")
 	rot      = flag.Bool("rot", false, "with -cluster: disks get bad sectors and silent rot, and scrubs meet all other troubles")
+	sums     = flag.Bool("checksums", false, "most disks keep checksums, and every read meets rot; a pair needs -level 124")
 	sick     = flag.Bool("sick", false, "with -cluster: one node has a fault that stays, and the others have to write meanwhile")
 	stalls   = flag.Bool("stalls", false, "with -cluster: one stream of a connection is often held up while the other goes on")
 	aimed    = flag.Bool("aimed", false, "with -cluster: troubles come at moments in which states change, and operators do more")
@@ -97,7 +98,7 @@ func one(seed uint64) int {
 // options are those of the flags, for a seed.
 func options(seed uint64) sim.Options {
 	o := sim.Options{Seed: seed, Chapters: *chapters, Looks: *looks, Level: uint32(*level), Skewed: *skewed, Aimed: *aimed, V08: *v08, Kernels: *kernels, Far: *far, Stalls: *stalls, Races: *races, Sick: *sick, Rot: *rot,
-		Lossy: *lossy, Wide: *wide}
+		Checksums: *sums, Lossy: *lossy, Wide: *wide}
 	if *full || *shrink {
 		o.Chapters = 0
 	}
@@ -229,6 +230,9 @@ func again(o sim.Options) string {
 	s := fmt.Sprintf("go run ./scripts/sim -seed %d", o.Seed)
 	if *defaults {
 		return s + " -defaults"
+	}
+	if o.Checksums {
+		s += " -checksums"
 	}
 	if o.Lossy {
 		s += " -lossy"

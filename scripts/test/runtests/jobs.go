@@ -77,6 +77,12 @@ var jobs = []job{
 		commands:  []string{"go run ./scripts/sim -checksum-images $IMAGES -cover"},
 	},
 	{
+		name: "checksum-lives", about: "lives of clusters and of pairs whose disks keep checksums and rot; FROM=0 takes fresh ones",
+		variables: []variable{{"CLUSTERS", "2000"}, {"PAIRS", "1000"}, {"FROM", "1"}},
+		commands: []string{"go run ./scripts/sim -checksums -k -from $FROM -seeds $CLUSTERS -cluster",
+			"go run ./scripts/sim -checksums -k -from $FROM -seeds $PAIRS -full -level 124"},
+	},
+	{
 		name: "sweep", about: "every pair of faults at every packet, from where the last sweep stopped",
 		variables: []variable{{"TIME", "30m"}, {"FAULTS", "2"}, {"SEED", "1"}},
 		commands: []string{endlessTest + "-run ^TestSweep$ ./replication/sim -sweep.cases 0 -sweep.faults $FAULTS -sweep.seed $SEED " +

@@ -22,6 +22,8 @@ const (
 	sickDigest     = "433277bbfc0e8da6"
 	rotDigest      = "f57d205c8ab27e89"
 	kernelsDigest  = "8807722e639e4be5"
+	sumsDigest     = "0"
+	pairSumsDigest = "0"
 	defaultsDigest = "6c64fe3b95e7aa42"
 )
 
@@ -35,6 +37,8 @@ var series = []struct{ stage, flags, digest string }{
 	{"sim of clusters with v08", "-cluster -v08 -nodes 2-4 -seeds 60", v08Digest},
 	{"sim of sick clusters", "-cluster -sick -nodes 3-5 -seeds 100", sickDigest},
 	{"sim of rotting clusters", "-cluster -rot -nodes 2-4 -seeds 80", rotDigest},
+	{"sim of clusters with checksums", "-cluster -checksums -nodes 2-4 -seeds 30", sumsDigest},
+	{"sim of pairs with checksums", "-full -level 124 -checksums -seeds 10", pairSumsDigest},
 	{"sim of clusters of kernels", "-cluster -kernels -seeds 40", kernelsDigest},
 	{"sim without options", "-defaults -seeds 100", defaultsDigest},
 }

@@ -1,0 +1,313 @@
+package sim
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/checksum"
+	"github.com/urbd/urbd/replication/look"
+	"github.com/urbd/urbd/replication/unit"
+)
+
+// This file puts the shipped checksum.Guard between a volume and its disk, as the engine does. The Guard sees bytes: each
+// sector begins with its value. The area of the sums shares the disk's cache, errors and power cuts. It takes no room from
+// the data, and the seal is kept beside it and not in the superblock.
+
+// storedSums is the Host and the Memory of a disk's Guard.
+type storedSums struct {
+	v     *Volume
+	guard *checksum.Guard
+	area  checksum.Area
+
+	requests    []*guardedIO
+	own         []*ownIO
+	lastID      uint64
+	scratch     []byte
+	tickAt      int64
+	changedAt   int64 // When a request that may change sums has last ended.
+	mayFail     []unit.Bit
+	isLettingGo bool // The Guard's own I/O takes no time.
+}
+
+// guardedIO is an operation of the core that the Guard has.
+type guardedIO struct {
+	checksum.Request
+	io     *replication.DiskIO
+	isHole bool
+	judged
+}
+
+// ownIO is an operation of the Guard on its area, or its flush.
+type ownIO struct {
+	*checksum.IO
+	write *write
+}
+
+// keepSums has the disks of a life keep checksums. It has to be called before they are attached.
+func (w *World) keepSums(seed uint64) {
+	w.sumDice = &Rand{seed ^ 0x5035}
+	w.answerLooks()
+	isMixed := w.sumDice.Chance(0.3)
+	for _, n := range w.Nodes {
+		for _, v := range n.vols {
+			if isMixed && w.sumDice.Chance(0.4) {
+				continue
+			}
+			area := areaOf(v.disk)
+			v.disk.now.sums, v.disk.stable.sums = make([]byte, area.End-area.Start), make([]byte, area.End-area.Start)
+			v.disk.ledger.hasSum = make([]bool, area.Start/unit.BlockSize)
+		}
+	}
+}
+
+// areaOf returns the first area beyond the data of a disk.
+func areaOf(d *Disk) checksum.Area {
+	for end := d.sectors().Bytes() / unit.BlockSize * unit.BlockSize; ; end += unit.BlockSize {
+		if area, ok := checksum.AreaBelow(end); ok && area.Start >= d.sectors().Bytes() {
+			return area
+		}
+	}
+}
+
+func (d *Disk) setSeal(seal uint64) { d.now.seal, d.stable.seal = seal, seal }
+
+// startSums gives a disk that is being attached its Guard. Now and then it goes without, as under an older release.
+func (v *Volume) startSums() {
+	d, w := v.disk, v.n.w
+	if d.now.sums == nil {
+		return
+	}
+	if w.sumDice.Chance(0.03) {
+		w.Cover["checksums: a disk is attached without them"]++
+		d.setSeal(0)
+		return
+	}
+	plan := checksum.Plan{Area: areaOf(d)}
+	label, hasLabel := checksum.DecodeLabel(plan.Area, d.now.sums[plan.LabelAt()-plan.Start:])
+	if plan.Label, plan.IsNew = label, !hasLabel || label.Seal != d.now.seal; plan.IsNew {
+		plan.Label = checksum.Label{Seal: w.sumDice.Uint64() | 1}
+		d.setSeal(plan.Seal)
+	}
+	v.judgeAttach(plan.IsNew)
+	v.sums = &storedSums{v: v, area: plan.Area, scratch: make([]byte, 6*unit.BlockSize)}
+	v.sums.guard = checksum.New(plan, v.sums, v.sums)
+}
+
+// letSumsGo closes the open regions of a disk that is being detached, unless that disk fails or hangs.
+func (v *Volume) letSumsGo() {
+	s, d := v.sums, v.disk
+	if s == nil {
+		return
+	}
+	v.sums = nil
+	if d.ill() || d.trust.hasFailed || d.stuck > d.w.now {
+		for _, x := range s.own {
+			d.land(x.write)
+			d.complete(*x.write)
+		}
+		return
+	}
+	s.isLettingGo = true
+	s.guard.Settle(func() {})
+	for len(s.own) > 0 {
+		s.endOwn(s.own[0])
+	}
+	if s.guard.Stats().OpenRegions > 0 {
+		d.w.failf("node %d: volume %d is detached, and its region stays open", v.n.ID, v.num)
+	}
+}
+
+var kindsOfReads = map[look.Reading]checksum.Kind{
+	look.Checked: checksum.Read, look.Examining: checksum.Examine, look.Learning: checksum.Learn, look.Forgetting: checksum.Forget,
+}
+
+// start gives an operation of the core to the Guard.
+func (s *storedSums) start(io *replication.DiskIO) {
+	s.lastID++
+	r := &guardedIO{io: io, Request: checksum.Request{ID: s.lastID, Off: io.Sector.Bytes(), Bytes: io.Bytes, FUA: io.FUA}}
+	switch {
+	case io.Op == replication.OpWrite:
+		r.Kind, r.Mem = checksum.Write, bytesOf(s.v.n.memory(io.Buf, int(io.Bytes/unit.SectorSize)))
+	case io.Op == replication.OpDiscard:
+		r.Kind = checksum.Discard
+	case io.Op == replication.OpWriteZeroes:
+		r.Kind = checksum.WriteZeroes
+	case io.Reading == look.Forgetting:
+		r.Kind = checksum.Forget
+	case io.MapOnly:
+		r.Kind = checksum.FindHole
+	default:
+		r.Kind, r.Mem = kindsOfReads[io.Reading], make([]byte, io.Bytes)
+	}
+	s.noteStart(r)
+	s.requests = append(s.requests, r)
+	s.v.inflight++
+	s.guard.Start(&r.Request)
+	s.planTick()
+}
+
+func (s *storedSums) request(id uint64) *guardedIO {
+	return s.requests[slices.IndexFunc(s.requests, func(r *guardedIO) bool { return r.ID == id })]
+}
+
+// Issue implements checksum.Host.
+func (s *storedSums) Issue(x *checksum.IO) {
+	switch {
+	case x.Kind == checksum.Flush || x.Off >= s.area.Start:
+		s.startOwn(x)
+	case x.Kind == checksum.Read:
+		s.read(x)
+	default:
+		r := s.request(x.ID)
+		s.v.perform(r.io, func(o outcome) {
+			if r.isHole = o.isHole; x.Kind == checksum.FindHole && !o.isHole {
+				o.errno = checksum.ErrnoNoHole
+			}
+			s.done(x, o.errno)
+		})
+	}
+}
+
+// read reads data with their rot. The last block of a disk may lie partly beyond its data, and has zeroes there.
+func (s *storedSums) read(x *checksum.IO) {
+	v := s.v
+	io := &replication.DiskIO{Vol: v.num, Op: replication.OpRead, Sector: unit.SectorsOf(x.Off)}
+	io.Bytes = uint32(min(uint64(x.Bytes), v.disk.sectors().Bytes()-x.Off))
+	v.perform(io, func(o outcome) {
+		s.noteRead(x, o)
+		v.disk.addRot(io.Sector, o.data)
+		clear(x.Mem)
+		putValues(x.Mem, o.data)
+		s.done(x, o.errno)
+	})
+}
+
+func (s *storedSums) startOwn(x *checksum.IO) {
+	d := s.v.disk
+	own := &ownIO{x, &write{off: x.Off - s.area.Start, durable: x.FUA}}
+	if x.Kind == checksum.Write {
+		own.write.sums = bytes.Clone(x.Mem)
+	}
+	d.begin(own.write)
+	s.own = append(s.own, own)
+	if s.isLettingGo {
+		return
+	}
+	d.w.after(d.latency(), func() {
+		if s.v.sums == s {
+			s.endOwn(own)
+		}
+	})
+}
+
+var opsOfOwnIO = map[checksum.Kind]replication.Op{checksum.Read: replication.OpRead, checksum.Write: replication.OpWrite, checksum.Flush: replication.OpFlush}
+
+func (s *storedSums) endOwn(x *ownIO) {
+	d := s.v.disk
+	s.own = slices.DeleteFunc(s.own, func(other *ownIO) bool { return other == x })
+	d.land(x.write)
+	errno := d.errno(opsOfOwnIO[x.Kind], d.sectors(), 0)
+	if x.Kind == checksum.Flush && x.write.overtaken {
+		errno = errIO
+	}
+	s.v.n.tracef("checksums of volume %d: %v at %d, errno %d", s.v.num, opsOfOwnIO[x.Kind], int64(x.write.off), errno)
+	switch {
+	case x.Kind == checksum.Flush && errno != 0:
+		d.failFlush(0)
+	case errno != 0:
+	case x.Kind == checksum.Flush:
+		d.flush(x.write.covers)
+	case x.Kind == checksum.Read:
+		copy(x.Mem, d.now.sums[x.write.off:])
+	default:
+		x.write.sums = bytes.Clone(x.Mem)
+		d.complete(*x.write)
+		s.noteStored(x.IO)
+	}
+	s.done(x.IO, errno)
+}
+
+func (s *storedSums) done(x *checksum.IO, errno int32) {
+	if errno != 0 && (x.FUA || x.Kind == checksum.Flush || x.Off >= s.area.Start) {
+		s.excuseAll()
+	}
+	s.guard.Done(x, errno)
+	s.planTick()
+}
+
+// Finish implements checksum.Host.
+func (s *storedSums) Finish(id uint64, result checksum.Result) {
+	r := s.request(id)
+	s.requests = slices.DeleteFunc(s.requests, func(other *guardedIO) bool { return other == r })
+	o := outcome{errno: result.Errno}
+	switch r.Kind {
+	case checksum.FindHole, checksum.Forget:
+		o = outcome{isHole: r.isHole && result.Errno == 0}
+	case checksum.Examine, checksum.Learn:
+		if o.check = look.Fits; result.Lacks {
+			o.check = look.Lacks
+		}
+		fallthrough
+	case checksum.Read:
+		o.data = valuesOf(r.Mem)
+	}
+	s.judge(r, result, o.data)
+	s.v.inflight--
+	s.v.tell(r.io, o)
+}
+
+// FlushFailed implements checksum.Host.
+func (s *storedSums) FlushFailed() {
+	s.v.n.w.Cover["checksums: their flush fails"]++
+	s.v.noteFailedWrite()
+	s.v.n.step(&replication.Event{Kind: replication.EvFlushFailed, Vol: s.v.num})
+}
+
+// cacheLost follows a failed flush of the core. s may be nil.
+func (s *storedSums) cacheLost() {
+	if s != nil && s.v.sums == s {
+		s.excuseAll()
+		s.guard.CacheLost()
+	}
+}
+
+// cacheLostAfter is cacheLost for an error that the disk reports after some time.
+func (s *storedSums) cacheLostAfter(delay int64) {
+	if s == nil || delay == 0 {
+		s.cacheLost()
+		return
+	}
+	s.excuseAll()
+	s.v.n.w.after(delay, s.cacheLost)
+}
+
+func (s *storedSums) planTick() {
+	w, at := s.v.n.w, s.guard.NextTimer()
+	if at == 0 || s.tickAt != 0 && s.tickAt <= at {
+		return
+	}
+	s.tickAt = at
+	w.atTime(at, func() {
+		if s.v.sums == s && s.tickAt == at {
+			s.tickAt = 0
+			s.guard.Tick()
+			s.planTick()
+		}
+	})
+}
+
+// Now implements checksum.Host.
+func (s *storedSums) Now() int64 { return s.v.n.w.now }
+
+// Take implements checksum.Memory. The package sumcrash has the lives that lack memory.
+func (s *storedSums) Take() []byte { return make([]byte, unit.BlockSize) }
+
+// Give implements checksum.Memory.
+func (s *storedSums) Give([]byte) {}
+
+// Surplus implements checksum.Memory.
+func (s *storedSums) Surplus() int { return 0 }
+
+// Scratch implements checksum.Memory.
+func (s *storedSums) Scratch() []byte { return s.scratch }

@@ -1,0 +1,26 @@
+package sim
+
+import "testing"
+
+// The judges of checksums would pass a life in which nothing has a checksum, or no read meets rot.
+func TestLivesWithChecksumsMeetRot(t *testing.T) {
+	total := Coverage{}
+	for seed, lived := uint64(1), 0; lived < 5; seed++ {
+		if ClusterSize(seed) > 3 {
+			continue
+		}
+		lived++
+		l := LiveCluster(Options{Seed: seed, Checksums: true})
+		if l.Fail != nil {
+			t.Fatalf("%s\nagain: go run ./scripts/sim -cluster -checksums -seed %d", l.Fail.What, seed)
+		}
+		for what, n := range l.Cover {
+			total[what] += n
+		}
+	}
+	for _, what := range []string{"a rotten block is refused", "an attach finds them", "an attach finds them lost", "all are learnt", "fresh rot is mended"} {
+		if total["checksums: "+what] == 0 {
+			t.Errorf("never: %s", what)
+		}
+	}
+}

@@ -1,0 +1,194 @@
+package sim
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/urbd/urbd/internal/scrub/mend"
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/look"
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/unit"
+)
+
+// This file has the troubles and the final proof of lives with Options.Checksums.
+
+// rotLasts is for how long a block stays rotten after it has failed its checksum. No mend can help if the only good copy
+// has rotted, and the repairs of a life rely on that copy.
+const rotLasts = 15 * Second
+
+func (d *Disk) healLater(block unit.Bit) {
+	was := maps.Clone(d.rotten)
+	d.w.after(rotLasts, func() {
+		maps.DeleteFunc(d.rotten, func(at unit.Sector, value uint64) bool {
+			isOverdue := unit.BitOf(at) == block && was[at] == value
+			if isOverdue {
+				d.w.Cover["checksums: refused rot is not mended in time"]++
+			}
+			return isOverdue
+		})
+	})
+}
+
+// someSummedBlock returns a block that must have a checksum.
+func (d *Disk) someSummedBlock(dice *Rand) (unit.Bit, bool) {
+	hasSum := d.ledger.hasSum
+	if !slices.Contains(hasSum, true) {
+		return 0, false
+	}
+	b := dice.Intn(len(hasSum))
+	if dice.Chance(0.5) {
+		b %= 32 // Many requests of a pair go there.
+	}
+	for !hasSum[b] {
+		b = (b + 1) % len(hasSum)
+	}
+	return unit.Bit(b), true
+}
+
+// rotSummedBlocks lets a block rot on some disk, attached or not. Often an application then reads it.
+func (w *World) rotSummedBlocks() {
+	dice := w.sumDice
+	if dice == nil || !dice.Chance(0.4) {
+		return
+	}
+	n := w.Nodes[dice.Intn(len(w.Nodes))]
+	v := n.vols[dice.Intn(len(n.vols))]
+	block, ok := v.disk.someSummedBlock(dice)
+	if !ok {
+		return
+	}
+	at := block.Sector() + unit.Sector(dice.Intn(unit.SectorsPerBit))
+	n.tracef("sector %d of volume %d rots", at, v.num)
+	v.disk.rot(at)
+	if n.Core == nil || !n.open() || w.migrating || dice.Chance(0.3) {
+		return
+	}
+	if d, _ := v.status(); (block + 1).Sector() <= d.Size {
+		v.Submit(replication.OpRead, at, 1+dice.Intn(int((block+1).Sector()-at)), false, nil)
+	}
+}
+
+// proveSums follows a repair, after which p is the only Primary. A scrub has to mend all rot and leave each block with a
+// checksum. Then blocks rot anew, and each has to be mended from another disk without an application noticing it.
+func (w *World) proveSums(p *Node, repair func()) {
+	if p == nil || !p.open() || p.exposed != nil || slices.ContainsFunc(w.Nodes, func(n *Node) bool { return n != p && (n.Core.Primary() || n.rising()) }) {
+		return
+	}
+	for _, v := range p.vols {
+		var disks []*Volume
+		for _, n := range w.Nodes {
+			if o := n.volume(v.num); o.Disk() == state.UpToDate {
+				disks = append(disks, o)
+			}
+		}
+		if len(disks) >= leastCopies {
+			v.learnAllSums(disks)
+			v.readFreshRot(disks)
+		}
+	}
+	repair()
+}
+
+// await runs a job to its end.
+func (j *job) await(w *World, what string) {
+	if !w.Until(600*Second, func() bool { return j.isDone }) {
+		w.failf("%s does not end\n%s", what, w.Dump())
+	}
+}
+
+// learnAllSums scrubs a volume until nothing is left to do.
+func (v *Volume) learnAllSums(disks []*Volume) {
+	w := v.n.w
+	d, _ := v.status()
+	size := unit.BitOf(d.Size).Sector()
+	const step = unit.Sector(2048)
+	for from := unit.Sector(0); from < size; from += step {
+		end := min(from+step, size)
+		if !areZero(disks[0].disk.now.data[from:end]) {
+			v.withCopies(func(ctx context.Context, copies mend.Volume) {
+				w.scrubUntilSound(ctx, copies, v.num, mend.Range{Offset: from.Bytes(), Bytes: uint32((end - from).Bytes())})
+			}).await(w, "the learning of checksums")
+		}
+	}
+	for _, o := range disks {
+		for b := range unit.BitOf(size) {
+			if o.sums != nil && !o.disk.ledger.hasSum[b] && !areZero(o.disk.now.data[b.Sector():][:unit.SectorsPerBit]) {
+				w.failf("node %d: block %d of volume %d has no checksum after a scrub\n%s", o.n.ID, b, v.num, w.Dump())
+			}
+		}
+	}
+	w.Cover["checksums: all are learnt"]++
+}
+
+func (w *World) scrubUntilSound(ctx context.Context, copies mend.Volume, vol uint16, r mend.Range) {
+	for range 10 {
+		report, err := copies.Learn(ctx, r, leastCopies)
+		if err == nil && len(report.Blocks) == 0 && report.Learnt == 0 && report.Lacking == 0 {
+			return
+		}
+		for _, b := range report.Blocks {
+			w.keepOneTrueCopy(vol, b)
+			if err == nil {
+				_, err = copies.Mend(ctx, b, w.repairing(int(vol))(b))
+			}
+		}
+	}
+}
+
+// keepOneTrueCopy ends the rot of one copy if all are rotten.
+func (w *World) keepOneTrueCopy(vol uint16, b mend.Block) {
+	isInBlock := func(at unit.Sector) bool { return unit.BitOf(at) == unit.BitOf(unit.SectorsOf(b.Offset)) }
+	diskOf := func(c look.Copy) *Disk { return w.Nodes[c.Node].volume(vol).disk }
+	isWhole := func(c look.Copy) bool {
+		return !slices.ContainsFunc(slices.Collect(maps.Keys(diskOf(c).rotten)), isInBlock)
+	}
+	if !slices.ContainsFunc(b.Copies, isWhole) {
+		maps.DeleteFunc(diskOf(b.Copies[0]).rotten, func(at unit.Sector, _ uint64) bool { return isInBlock(at) })
+	}
+}
+
+// readFreshRot has a block rot on all disks but one, and an application read it.
+func (v *Volume) readFreshRot(disks []*Volume) {
+	w, dice := v.n.w, v.n.w.sumDice
+	spared := disks[dice.Intn(len(disks))]
+	rotting := slices.DeleteFunc(slices.Clone(disks), func(o *Volume) bool { return o == spared || o.sums == nil })
+	if len(rotting) == 0 {
+		return
+	}
+	block, ok := rotting[0].disk.someSummedBlock(dice)
+	if d, _ := v.status(); !ok || (block+1).Sector() > d.Size || areZero(spared.disk.now.data[block.Sector():][:unit.SectorsPerBit]) {
+		return
+	}
+	for _, o := range rotting {
+		o.n.tracef("block %d of volume %d rots", block, v.num)
+		o.disk.rot(block.Sector() + unit.Sector(dice.Intn(unit.SectorsPerBit)))
+	}
+	isRotten := func(o *Volume) bool {
+		return slices.ContainsFunc(slices.Collect(maps.Keys(o.disk.rotten)), func(at unit.Sector) bool { return unit.BitOf(at) == block })
+	}
+	mismatches := func() (n uint64) {
+		for _, o := range rotting {
+			if o.sums != nil {
+				n += o.sums.guard.Stats().Mismatches
+			}
+		}
+		return n
+	}
+	before := mismatches()
+	read := v.Submit(replication.OpRead, block.Sector(), unit.SectorsPerBit, false, nil)
+	if read == nil || !w.Until(10*Second, func() bool { return read.Done }) || read.Errno != 0 {
+		w.failf("node %d cannot read block %d of volume %d, of which node %d has a good copy\n%s", v.n.ID, block, v.num, spared.n.ID, w.Dump())
+	}
+	if mismatches() == before { // The read has gone to the good copy.
+		v.scrub(mend.Range{Offset: block.Sector().Bytes(), Bytes: unit.BlockSize}, onlyUnreadable)
+	}
+	if !w.Until(rotLasts-Second, func() bool { return !slices.ContainsFunc(rotting, isRotten) }) {
+		w.failf("block %d of volume %d is not mended from node %d\n%s", block, v.num, spared.n.ID, w.Dump())
+	}
+	if slices.ContainsFunc(disks, func(o *Volume) bool { return o.Disk() != state.UpToDate }) {
+		w.failf("the rot of block %d of volume %d has cost a disk\n%s", block, v.num, w.Dump())
+	}
+	w.Cover["checksums: fresh rot is mended"]++
+}
