@@ -4,42 +4,17 @@ import (
 	"maps"
 
 	"github.com/urbd/urbd/replication/checksum"
+	"github.com/urbd/urbd/replication/md"
+	"github.com/urbd/urbd/replication/md/mdfile"
 )
 
-// This file has what happens between two Guards: crashes, other programs, resizes, and the audit of what is left.
-
-// create makes a blank disk with a label.
-func (l *life) create() {
-	regions := []uint64{1, 2, 5, 60}[l.dice.IntN(4)]
-	l.end = (regions*regionBlocks - l.dice.Uint64N(regionBlocks/2)) * blockBytes
-	l.plan.Area, _ = checksum.AreaBelow(l.end)
-	l.seal = l.dice.Uint64() | 1
-	checksum.Label{Seal: l.seal, IsBlank: true}.Encode(l.plan.Area, l.buffer[:])
-	l.overwrite(l.plan.LabelAt(), l.buffer[:])
-	l.drawPlaces()
-	l.faults.rot = []float64{0, 0.05}[l.dice.IntN(2)]
-}
+// This file has what happens between two Guards: crashes, damage, and the audit of what is left.
 
 // overwrite writes durably past the Guard.
 func (l *life) overwrite(off uint64, data []byte) {
 	l.disk.writes++
 	for at := 0; at < len(data); at += sectorBytes {
 		l.disk.put(off+uint64(at), data[at:min(at+sectorBytes, len(data))], true)
-	}
-}
-
-// readPlan makes the plan as an attach does, and has its seal in the stable superblock.
-func (l *life) readPlan() {
-	area, _ := checksum.AreaBelow(l.end)
-	l.disk.read(area.LabelAt(), l.buffer[:], true)
-	label, hasLabel := checksum.DecodeLabel(area, l.buffer[:])
-	l.plan = checksum.Plan{Area: area, Label: label}
-	if !hasLabel || label.Seal != l.seal {
-		l.plan = checksum.Plan{Area: area, Label: checksum.Label{Seal: l.dice.Uint64() | 1}, IsNew: true}
-	}
-	if l.seal = l.plan.Seal; l.plan.IsNew {
-		l.Cover["a new seal"]++
-		clear(l.hasSum)
 	}
 }
 
@@ -88,7 +63,7 @@ func (l *life) crash() {
 	case 0:
 		l.letOthersWrite()
 	case 1:
-		l.grow()
+		l.growBy([]uint64{indexSpacing, 2 * indexSpacing, 1000, regionBlocks}[l.dice.IntN(4)])
 	case 2, 3, 4, 5:
 		l.damageSums()
 		lost = nil
@@ -100,7 +75,8 @@ func (l *life) crash() {
 func (l *life) stop() {
 	l.tracef("Stop")
 	l.Cover["a stop under load"]++
-	l.seal, l.isStopping = 0, true
+	l.editMeta(func(f *mdfile.File) { f.Super.Seal = md.SealWanted })
+	l.mayLoseSeal, l.isStopping = true, true
 	l.excuse(l.used)
 	l.settling++
 	l.guard.Stop(func() {
@@ -119,23 +95,6 @@ func (l *life) stop() {
 	if l.drain(); !l.memory.isStillSpoilt() {
 		failf("the Guard has used its memory after its stop")
 	}
-}
-
-// letOthersWrite plays an older release or kernel DRBD, which erase the seal and know nothing of sums.
-func (l *life) letOthersWrite() {
-	l.tracef("another program writes")
-	l.seal = 0
-	for _, n := range l.used {
-		if l.chance(0.5) {
-			l.overwrite(n*blockBytes, l.newValue())
-		}
-	}
-}
-
-// grow moves the meta data. The new area may lie across the old one, with its indexes at other places or at the same.
-func (l *life) grow() {
-	l.end += []uint64{1, indexSpacing, 2 * indexSpacing, regionBlocks}[l.dice.IntN(4)] * blockBytes
-	l.tracef("the disk grows to %d", l.end)
 }
 
 // damageSums has an index or a page rot, or get what belongs to another region.

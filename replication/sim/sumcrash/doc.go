@@ -2,7 +2,7 @@
 //
 //	life ── requests of all kinds, Settle, Stop, crashes, other programs
 //	  checksum.Guard ── memory: often the least that it may get
-//	  disk ── sparse, up to 15 GiB, with a volatile cache
+//	  disk ── sparse, up to 15 GiB, with a volatile cache and real meta data
 //	  judge ── which blocks must have a sum
 //
 // The disk does and reports its operations in any order. It fails reads, writes and flushes, misreads a bit, and rots. A

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/urbd/urbd/replication/checksum"
+	"github.com/urbd/urbd/replication/md/mdfile"
 )
 
 // ImagesPerLife is how often a life crashes.
@@ -35,8 +36,9 @@ type life struct {
 	disk   disk
 	flying []*flight
 	faults faults
-	end    uint64 // The other meta data begin at this byte.
-	seal   uint64 // The stable superblock has this seal.
+	meta   mdfile.Place
+
+	mayLoseSeal bool // The next attach has a cause to draw a new seal.
 
 	plan   checksum.Plan
 	guard  *checksum.Guard

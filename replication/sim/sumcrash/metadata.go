@@ -1,0 +1,114 @@
+package sumcrash
+
+import (
+	"github.com/urbd/urbd/replication/md"
+	"github.com/urbd/urbd/replication/md/mdfile"
+	"github.com/urbd/urbd/replication/unit"
+)
+
+// This file has the disk's real superblock and label, and what changes them: attaches, resizes and other programs.
+
+// ReadAt implements mdfile.Device.
+func (d *disk) ReadAt(p []byte, off int64) (int, error) {
+	d.read(uint64(off), p, true)
+	return len(p), nil
+}
+
+// WriteAt implements mdfile.Device. Most of what it gets is an empty bitmap.
+func (d *disk) WriteAt(p []byte, off int64) (int, error) {
+	d.writes++
+	for done := 0; done < len(p); done += sectorBytes {
+		at, content := uint64(off)+uint64(done), p[done:done+sectorBytes]
+		if d.blocks[at/blockBytes] != nil || [sectorBytes]byte(content) != [sectorBytes]byte{} {
+			d.put(at, content, false)
+		}
+	}
+	return len(p), nil
+}
+
+// Sync implements mdfile.Device.
+func (d *disk) Sync() error {
+	d.flushAll()
+	return nil
+}
+
+func check(what string, err error) {
+	if err != nil {
+		failf("%s: %v", what, err)
+	}
+}
+
+// create makes a blank disk with checksums, and a volume that takes all the room that they leave.
+func (l *life) create() {
+	regions := []uint64{1, 2, 5, 60}[l.dice.IntN(4)]
+	l.meta = mdfile.Place{Device: &l.disk, Placement: md.Internal, Capacity: (regions*regionBlocks - l.dice.Uint64N(regionBlocks/2)) * blockBytes}
+	super, err := md.New(md.V09, md.DefaultShape(md.Internal, l.meta.Capacity, 1))
+	check("make a superblock", err)
+	_, err = mdfile.CreateWithSums(l.meta, super, 0, true, l.dice.Uint64())
+	check("create the meta data", err)
+	l.readPlan()
+	l.editMeta(func(f *mdfile.File) { f.Super.EffectiveSize = unit.SectorsOf(l.plan.Start) })
+	l.drawPlaces()
+	l.faults.rot = []float64{0, 0.05}[l.dice.IntN(2)]
+}
+
+func (l *life) openMeta() *mdfile.File {
+	f, err := mdfile.Open(l.meta)
+	check("open the meta data", err)
+	return f
+}
+
+func (l *life) editMeta(edit func(*mdfile.File)) {
+	f := l.openMeta()
+	edit(f)
+	check("store the superblock", f.Store())
+}
+
+// readPlan makes the plan as an attach does. Only a life that has given a cause may get a new seal.
+func (l *life) readPlan() {
+	plan, err := l.openMeta().PlanSums(l.dice.Uint64())
+	switch check("plan the checksums", err); {
+	case plan == nil:
+		failf("the disk has the room for checksums, and goes without")
+	case plan.IsNew && !l.mayLoseSeal:
+		failf("the disk gets a new seal without a cause")
+	case plan.IsNew:
+		l.Cover["a new seal"]++
+		clear(l.hasSum)
+	}
+	l.plan, l.mayLoseSeal = *plan, plan.IsNew // The Guard has yet to write the label.
+}
+
+// letOthersWrite plays an older release or kernel DRBD, which erase the seal and know nothing of checksums. They may let
+// the volume grow over the area, which then has to get room elsewhere.
+func (l *life) letOthersWrite() {
+	l.tracef("another program writes")
+	hasLabel, takesArea := !l.mayLoseSeal, l.chance(0.3)
+	l.editMeta(func(f *mdfile.File) {
+		if f.Super.Seal = md.NoSeal; takesArea {
+			f.Super.EffectiveSize = f.Layout.MaxData
+		}
+	})
+	for _, n := range l.used {
+		if l.chance(0.5) {
+			l.overwrite(n*blockBytes, l.newValue())
+		}
+	}
+	if l.mayLoseSeal = true; takesArea {
+		if plan, err := l.openMeta().PlanSums(l.dice.Uint64()); plan != nil || err != nil {
+			failf("the volume has grown over the checksums, and the disk keeps them: %+v, %v", plan, err)
+		}
+		l.growBy(regionBlocks)
+	}
+	if takesArea || !hasLabel { // Nothing says any more that the disk wants checksums, so an administrator adds them.
+		l.editMeta(func(f *mdfile.File) { f.Super.Seal = md.SealWanted })
+	}
+}
+
+// growBy moves the meta data. The new area may lie across the old one, with its indexes at other places or at the same.
+func (l *life) growBy(blocks uint64) {
+	l.tracef("the disk grows by %d blocks", blocks)
+	f, err := l.openMeta().Move(l.meta.Capacity + blocks*blockBytes)
+	check("move the meta data", err)
+	l.meta, l.mayLoseSeal = f.Place, true
+}
