@@ -89,8 +89,21 @@ type Scrub struct {
 	// Outvoted has the nodes that differ from a majority in any block that is left, listed or not.
 	Outvoted uint32 `json:"outvoted,omitempty"`
 
+	// Checksums is what the stored checksums have added. It is zero if no disk with data keeps any.
+	Checksums ScrubChecksums `json:"checksums,omitzero"`
+
 	// Saved is the last scrub that has overwritten readable copies. That may be an earlier one than this.
 	Saved ScrubSaved `json:"saved,omitzero"`
+}
+
+// ScrubChecksums is the part of the stored checksums in a scrub.
+type ScrubChecksums struct {
+	Nodes   uint32 `json:"nodes"`             // The nodes whose disks keep checksums.
+	Learnt  uint64 `json:"learnt,omitempty"`  // The bytes of the ranges in which a disk has learnt some.
+	Lacking uint64 `json:"lacking,omitempty"` // The bytes of the ranges in which the copies are equal, and a disk still lacks some.
+
+	Mended   uint64 `json:"mended,omitempty"`    // Those of Scrub.Mended in which a copy failed its checksum.
+	MendedOn uint32 `json:"mended-on,omitempty"` // The nodes that had those copies.
 }
 
 // ScrubVersion says which of two records of a scrub is the newer one. The fields are compared in their order.
@@ -110,6 +123,9 @@ type ScrubBlocks struct {
 	Outvoted   uint32 `json:"outvoted,omitempty"`   // The nodes that differ from a majority. There are none without a majority.
 	Unreadable uint32 `json:"unreadable,omitempty"` // The nodes whose disks cannot read the blocks.
 	IsLost     bool   `json:"is-lost,omitempty"`    // No good disk can read the blocks.
+
+	Rotten     uint32 `json:"rotten,omitempty"`      // Those of Unreadable whose copies fail their checksums.
+	ByChecksum bool   `json:"by-checksum,omitempty"` // There is no majority. Outvoted differs from a copy that fits its checksum.
 }
 
 // ScrubSaved says where the blocks are that a repair has overwritten.

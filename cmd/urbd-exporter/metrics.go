@@ -110,6 +110,13 @@ var (
 	unreadable    = gauge("urbd_device_unreadable_places", "At how many places the disk cannot read at the moment", ofDevice)
 	badPlaces     = gauge("urbd_device_bad_places", "At how many places the disk has failed to read within a day, mended or not", ofDevice)
 
+	hasSums      = gauge("urbd_device_checksums", "Whether the disk keeps checksums", ofDevice)
+	sumsKnown    = gauge("urbd_device_checksums_known_bytes", "The blocks that have a checksum", ofDevice)
+	sumsUnlearnt = gauge("urbd_device_checksums_unlearnt_bytes", "How much may have data whose checksums are yet to be learnt, as after a crash", ofDevice)
+	sumsShare    = gauge("urbd_device_checksums_ratio", "The known bytes out of the known and the unlearnt ones; 1 for an empty volume", ofDevice)
+	mismatches   = counter("urbd_device_checksum_mismatches_total", "How often a read has met a block that fails its checksum", ofDevice)
+	mendedRot    = counter("urbd_device_checksum_mended_blocks_total", "Such blocks of this disk that were written again from another copy", ofDevice)
+
 	backupNewest  = gauge("urbd_backup_newest_timestamp_seconds", "Of which instant the newest state of the repeated backup is, as far as this node knows", ofResource)
 	backupOverdue = gauge("urbd_backup_overdue", "Whether that state is much older than the period of the backup", ofResource)
 	backupFails   = gauge("urbd_backup_failing", "Whether this node's last backup or look at the folder has failed, or its unit does not run", ofResource)
@@ -245,10 +252,25 @@ func (s sender) device(r *control.Resource, d *control.Device) {
 	s.put(requestWaits, float64(d.Facts.RequestWaitsMs)/1000, about...)
 	s.put(unreadable, float64(d.Facts.UnreadableCount), about...)
 	s.put(badPlaces, float64(d.Facts.BadPlaces), about...)
+	s.checksums(d, about)
 	s.put(alWrites, float64(stats.ALWrites), about...)
 	s.put(bmWrites, float64(stats.BMWrites), about...)
 	s.put(upperPending, float64(stats.UpperPending), about...)
 	s.put(lowerPending, float64(stats.LowerPending), about...)
+}
+
+func (s sender) checksums(d *control.Device, about []string) {
+	c := health.ChecksumsOf(d)
+	if s.flag(hasSums, c != nil, about...); c == nil {
+		return
+	}
+	s.put(mismatches, float64(c.Mismatches), about...)
+	s.put(mendedRot, float64(c.Mended), about...)
+	if !c.IsCounting {
+		s.put(sumsKnown, float64(c.KnownBytes), about...)
+		s.put(sumsUnlearnt, float64(c.UnlearntBytes), about...)
+		s.put(sumsShare, c.Share, about...)
+	}
 }
 
 func (s sender) connection(r *control.Resource, c *control.Connection) {

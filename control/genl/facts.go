@@ -92,6 +92,18 @@ type DeviceFacts struct {
 	// question which was asked ConfirmedMsAgo. No other node is promoted within 0.9 seconds of that question.
 	Confirmed      bool   `nla:"24,confirmed"`
 	ConfirmedMsAgo uint64 `nla:"25,confirmed_ms_ago"`
+
+	// HasSums says that the disk keeps checksums. SumsKnown is how much has one, and SumsUnlearnt is the size of the regions
+	// that have lost some. Both are too low unless SumsAreCounted.
+	HasSums        bool   `nla:"48,has_sums"`
+	SumsAreCounted bool   `nla:"49,sums_are_counted"`
+	SumsKnown      uint64 `nla:"50,sums_known"`
+	SumsUnlearnt   uint64 `nla:"51,sums_unlearnt"`
+	// Mismatches counts how often a read has met a block that fails its checksum. MendedRot counts such blocks that were mended.
+	Mismatches uint64 `nla:"52,mismatches"`
+	MendedRot  uint64 `nla:"53,mended_rot"`
+	// RottenRanges has a bit for each range of Unreadable that the disk does read, but that fails a checksum.
+	RottenRanges uint32 `nla:"54,rotten_ranges"`
 }
 
 // ConnectionFacts explain why a connection is not up.

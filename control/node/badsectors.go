@@ -1,12 +1,14 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/rs/zerolog"
+
+	"github.com/urbd/urbd/internal/health/logbook"
 	"github.com/urbd/urbd/internal/scrub/mend"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/look"
@@ -119,22 +121,37 @@ func (r *resource) mendOwnDisks() (hadAny bool) {
 	return hadAny
 }
 
+// logLostRot names the blocks that fail their checksums, and of which no good copy is in reach.
+func (r *resource) logLostRot(volume int, report mend.Report) {
+	lost := slices.DeleteFunc(slices.Clone(report.Blocks), func(b mend.Block) bool { return !b.IsLost() || len(b.Rotten()) == 0 })
+	if len(lost) == 0 {
+		return
+	}
+	level := zerolog.ErrorLevel
+	if report.Copies < report.Disks { // A disk that is away may have the block, and so may the target of a resync.
+		level = zerolog.WarnLevel
+	}
+	r.log.WithLevel(level).EmbedObject(logbook.Shown).Int("volume", volume).Uint64("offset", lost[0].Offset).Uint64("last_offset", lost[len(lost)-1].Offset).Int("blocks", len(lost)).
+		Msgf("no disk in reach has a copy that fits its checksum, so reads of these blocks fail. "+
+			"'urbdadm checksums %s/%d --copy-out %d --to FOLDER' gives the bytes as they are", r.name(), volume, lost[0].Offset)
+}
+
 // mendRange compares a range, and with mayWrite mends its unreadable blocks from copies that agree.
 func (r *resource) mendRange(bad volumeRange, mayWrite bool) {
 	ctx, cancel := context.WithTimeout(r.life, mendPatience)
 	defer cancel()
-	copies := r.copiesOf(bad.Volume)
-	report, err := copies.Compare(ctx, mend.Range{Offset: bad.Offset, Bytes: bad.Bytes})
+	report, err := r.copiesOf(bad.Volume).Compare(ctx, mend.Range{Offset: bad.Offset, Bytes: bad.Bytes})
+	r.logLostRot(bad.Volume, report)
 	for _, b := range report.Blocks {
 		if err != nil || !mayWrite {
 			break
 		}
 		var outcome mend.Outcome
-		late := r.scrubs.MendAside(ctx, func() bool {
-			outcome, err = copies.Mend(ctx, b, mend.Policy{})
-			return outcome == mend.Mended
-		})
-		if err = cmp.Or(err, late); outcome == mend.Mended {
+		switch outcome, err = r.scrubs.MendAside(ctx, uint32(bad.Volume), b); {
+		case outcome == mend.Mended && len(b.Rotten()) > 0:
+			r.log.Info().Int("volume", bad.Volume).Uint64("offset", b.Offset).Str("node_ids", fmt.Sprint(b.Rotten())).
+				Msg("a block that failed its checksum was saved, and written again from another copy")
+		case outcome == mend.Mended:
 			r.log.Info().Int("volume", bad.Volume).Uint64("offset", b.Offset).Str("node_ids", fmt.Sprint(b.Unreadable())).
 				Msg("a block that could not be read was written again from another copy")
 		}

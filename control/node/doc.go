@@ -41,7 +41,7 @@
 //	restart, upgrade    journal.go, rename.go, handover.go, recover.go, resume.go, readiness.go
 //	status and events   snapshot.go, find.go, facts.go, latency.go, trouble.go, transitions.go,
 //	                    events.go, heldevents.go, publisher.go
-//	checks of the data  badsectors.go, scrubs.go, restores.go, notes.go, verifies.go
+//	checks of the data  badsectors.go, scrubs.go, learning.go, restores.go, notes.go, verifies.go
 //	views and backups   views.go
 //	options, handlers   options.go, cpumask.go, handlers.go, handlerretry.go
 //

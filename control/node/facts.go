@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/urbd/urbd/control"
@@ -68,6 +69,7 @@ func (r *resource) examine(used map[uint32]bool) control.Resource {
 	}
 	for i := range x.Volumes {
 		addVolumeFacts(&out, &x.Volumes[i])
+		r.addSumsFacts(&out, &x.Volumes[i])
 	}
 	for i := range s.Devices {
 		addBadSectorFacts(&out, &s.Devices[i])
@@ -158,6 +160,7 @@ func addBadSectorFacts(r *control.Resource, s *replication.DeviceStatus) {
 	f.UnreadableCount, f.BadPlaces = uint32(len(s.Unreadable)), uint32(s.BadPlaces)
 	for i, span := range s.Unreadable[:min(len(s.Unreadable), len(f.Unreadable)/2)] {
 		f.Unreadable[2*i], f.Unreadable[2*i+1] = uint64(span.From), uint64(span.End-span.From)
+		f.RottenRanges |= bit(slices.Contains(s.Rotten, span)) << i
 	}
 }
 

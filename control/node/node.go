@@ -24,6 +24,7 @@ import (
 	"github.com/urbd/urbd/internal/health/logbook"
 	"github.com/urbd/urbd/internal/ondisk/knowndisks"
 	"github.com/urbd/urbd/internal/proc/umh"
+	"github.com/urbd/urbd/internal/scrub"
 	"github.com/urbd/urbd/replication/engine"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/transport/tcp"
@@ -89,6 +90,7 @@ type Node struct {
 	openWatcher  openWatcher
 	syncOrder    *syncorder.Order
 	sumCache     *engine.SumCache
+	lessonTurn   scrub.Turn
 	knownDisks   *knowndisks.Book // It is nil if Config.VarLib is empty.
 	certificates certs.Cache
 	namespaces   netns.Table
@@ -132,7 +134,7 @@ func New(cfg Config) (*Node, error) {
 	n.namespaces.OnRefusal = func(err error) {
 		cfg.Log.Warn().EmbedObject(markOfDamage(err)).Err(err).Msg("the network namespaces of the paths are not known")
 	}
-	n.sumCache = engine.NewSumCache(cfg.SumCache)
+	n.sumCache, n.lessonTurn = engine.NewSumCache(cfg.SumCache), scrub.NewTurn()
 	n.syncOrder = syncorder.Start(syncorder.Config{RunDir: cfg.RunDir, MaxResyncs: cfg.MaxResyncs, Log: cfg.Log, Tell: n.orderResync})
 	if cfg.VarLib != "" {
 		n.knownDisks = knowndisks.Open(cfg.VarLib)

@@ -116,6 +116,7 @@ type volume struct {
 	hungBackings []<-chan struct{} // One channel for each disk that was given up. It is closed when the disk is.
 	exposed      uint64            // The generation that applications saw last, as the journal has it.
 	stamp        uint64            // The device UUID of the meta data that were attached last.
+	sums         scrub.Sums        // What the engine was last told of the disk's checksums.
 	comeback     comeback
 	followers    views.Followers // It is guarded by resource.followersMu.
 	bequest      *views.Bequest  // The last daemon's noted changes, until the disk is attached again.
@@ -146,7 +147,7 @@ func (n *Node) newResource(name string) *resource {
 	r.life, r.endLife = context.WithCancel(context.Background())
 	n.cfg.Logbook.ForgetResource(name)
 	r.loadVerifies()
-	r.scrubs = scrub.NewKeeper(scrubbedResource{r}, r.log)
+	r.scrubs = scrub.NewKeeper(scrubbedResource{r}, n.lessonTurn, r.log)
 	r.spawn(func() { r.scrubs.Run(r.life) })
 	r.rescued = rescued.NewSaver(r.life, r.rescuedDir, r.log)
 	r.startRestoreKeeper()

@@ -135,6 +135,7 @@ func (x scrubbedResource) View() scrub.View {
 		if c.State == state.Connected {
 			v.Connected |= 1 << c.Peer
 			v.Able |= bit(c.Features&wire.FFLooks != 0) << c.Peer
+			v.Teachers |= bit(c.Features&wire.FFSums != 0) << c.Peer
 			v.Primaries |= bit(c.Role == state.Primary) << c.Peer
 		}
 	}
@@ -157,6 +158,9 @@ func (r *resource) scrubbedVolume(vol *volume, s *replication.Status) scrub.Volu
 		Disks: bit(!ours.Info.IntentionalDiskless) << s.NodeID, Good: bit(ours.Info.DiskState == genl.UpToDate) << s.NodeID}
 	if ours.Disk != nil {
 		v.Stamp = vol.stamp
+	}
+	if ours.Info.DiskState >= genl.Inconsistent {
+		v.Sums = vol.sums
 	}
 	rate := uint64(math.MaxUint32)
 	for _, c := range r.conns {

@@ -38,6 +38,7 @@ func (r *resource) startSums(e *engine.Engine, v *volume, b *bind.Backing, plan 
 		return err
 	}
 	b.Sums = plan
+	r.noteSums(v, plan.Area.Start)
 	if plan.IsNew {
 		r.log.Info().Uint32("volume", v.number).Msg("the checksums of the disk begin anew")
 	}
@@ -53,6 +54,7 @@ func (r *resource) stopSums(v *volume, b *bind.Backing, seal md.Seal) control.Re
 		return control.Fail(genl.ErrIntr, "%v", err)
 	}
 	b.Sums = nil
+	r.noteSums(v, 0)
 	return control.OK()
 }
 

@@ -22,6 +22,10 @@ func (j *judge) badSectors(v *volume) {
 	if n := v.Facts.BadPlaces; n > 0 {
 		f := v.finding(DiskErrors, Warning, "")
 		f.Reason = fmt.Sprintf("This node's disk %s has had bad sectors of %s within the last day. Places at which a read has failed: %d.", v.Info.BackingDevPath, v.target(), n)
+		if v.Facts.Mismatches > 0 {
+			f.Reason = fmt.Sprintf("This node's disk %s has given wrong data for %s within the last day, and its checksums have kept them from being served. "+
+				"Places at which a read has failed: %d. Rotten blocks that were mended: %d.", v.Info.BackingDevPath, v.target(), n, v.Facts.MendedRot)
+		}
 		f.Doing, f.Lately = "The daemon has mended them from another copy, or they were written since. It gives the disk up if there are very many.", true
 		f.Risk, f.causes = riskOfDiskErrors, []cause{func(other *Finding) bool { return len(v.Unreadable()) > 0 && ofKind(BadSector).of(v)(other) }}
 		f.Advise(fmt.Sprintf("Look at the disk's errors, and replace it if there are more and more. 'urbdadm scrub %s' finds and mends those that no read has met.", v.resource), j.dmesg())
@@ -34,13 +38,18 @@ func (j *judge) unreadableHere(v *volume) {
 	offset := first.Offset / blockBytes * blockBytes
 	f := v.finding(BadSector, Warning, "")
 	f.Reason = fmt.Sprintf("This node's disk %s cannot read %s of %s at offset %d.", v.Info.BackingDevPath, prose.Size(first.Bytes), v.target(), first.Offset)
+	isRotten := v.Facts.RottenRanges&1 != 0
+	if isRotten {
+		f.Reason = fmt.Sprintf("This node's disk %s has wrong data in %s of %s at offset %d: a block there fails its checksum.",
+			v.Info.BackingDevPath, prose.Size(first.Bytes), v.target(), first.Offset)
+	}
 	if n := v.Facts.UnreadableCount; n > 1 {
 		f.Reason += fmt.Sprintf(" That is the first of %d such places.", n)
 	}
 	f.Risk = "Applications get the data from another disk, so this block has one copy less."
 	switch {
 	case len(v.goodPeers()) == 0:
-		j.explainOnlyCopy(v, &f, offset)
+		j.explainOnlyCopy(v, &f, j.stepsToGiveUp(v, offset, isRotten))
 	case j.primaries() == 0:
 		f.Doing = "The daemon waits for a Primary, which writes the block again from another copy."
 		if j.Service.movesByItself() {
@@ -53,10 +62,15 @@ func (j *judge) unreadableHere(v *volume) {
 		f.Advise("End the second Primary when its work is done.")
 	case len(j.leftByScrub(v, func(b control.ScrubBlocks) bool { return b.IsLost && contains(b, offset) })) > 0:
 		f.Doing, f.Risk = "The daemon cannot mend the block, because no good disk can read it.", riskOfLostBlock
-		f.Advise(j.stepsToGiveUp(v, offset))
+		f.Advise(j.stepsToGiveUp(v, offset, isRotten))
 	default:
 		f.Doing = "The daemon writes the block again as soon as it can read other copies that agree."
-		f.Advise("If this finding stays, a scrub tells whether the other copies differ or are unreadable too.", j.adm("scrub", v.resource))
+		step := "If this finding stays, a scrub tells whether the other copies differ or are unreadable too."
+		if isRotten {
+			f.Risk = "Applications get the data from another disk. If no disk has a good copy, reads of that block fail."
+			step = "Without a good copy, " + j.stepsForLostRot(v, offset) + step
+		}
+		f.Advise(step, j.adm("scrub", v.resource))
 	}
 	j.add(f)
 }
@@ -65,7 +79,7 @@ const riskOfLostBlock = "Reads of that block fail. All other blocks are served."
 
 // explainOnlyCopy fills in the finding of a block that the only good disk in reach cannot read. As long as another disk
 // may still have the block, giving it up is not the advice.
-func (j *judge) explainOnlyCopy(v *volume, f *Finding, offset uint64) {
+func (j *judge) explainOnlyCopy(v *volume, f *Finding, giveUp string) {
 	f.Doing, f.Risk = "The daemon cannot mend the block, because no other good copy is in reach. It keeps the disk.", riskOfLostBlock
 	mayHaveIt := v.names(func(p peer) bool { return !p.client() && !isSource(p.Info.ReplState) })
 	runs := v.names(func(p peer) bool { return isSource(p.Info.ReplState) && !v.standsAtBadSector(p) })
@@ -75,11 +89,11 @@ func (j *judge) explainOnlyCopy(v *volume, f *Finding, offset uint64) {
 	}
 	switch {
 	case len(mayHaveIt) > 0:
-		f.Advise(fmt.Sprintf("Bring the disk of %s back: it may have the block. Only if that disk is lost for good: %s", prose.List(mayHaveIt, "or"), j.stepsToGiveUp(v, offset)))
+		f.Advise(fmt.Sprintf("Bring the disk of %s back: it may have the block. Only if that disk is lost for good: %s", prose.List(mayHaveIt, "or"), giveUp))
 	case len(runs) > 0:
 		f.Advise(fmt.Sprintf("Wait for the resync to %s. If that disk has the block, the daemon mends it afterwards.", prose.List(runs, "and")))
 	default:
-		f.Advise(j.stepsToGiveUp(v, offset))
+		f.Advise(giveUp)
 	}
 }
 
@@ -94,9 +108,13 @@ func (v *volume) standsAtBadSector(p peer) bool {
 }
 
 // stepsToGiveUp names the command that loses a block for good. Only an administrator can decide to run it.
-func (j *judge) stepsToGiveUp(v *volume, offset uint64) string {
-	return fmt.Sprintf("Write the block again, such as by restoring its file from a backup. Or give it up, which fills it with zeroes. %sRun on %s: urbdadm scrub --give-up %d %s",
-		j.whatAMendNeeds(), j.Node, offset, v.target())
+func (j *judge) stepsToGiveUp(v *volume, offset uint64, isRotten bool) string {
+	var asItIs string
+	if isRotten {
+		asItIs = j.stepsForLostRot(v, offset)
+	}
+	return fmt.Sprintf("Write the block again, such as by restoring its file from a backup. %sOr give it up, which fills it with zeroes. %sRun on %s: urbdadm scrub --give-up %d %s",
+		asItIs, j.whatAMendNeeds(), j.Node, offset, v.target())
 }
 
 func contains(b control.ScrubBlocks, offset uint64) bool {
@@ -114,10 +132,13 @@ func (j *judge) unreadableInScrub(v *volume) {
 	f.OfScrub = true
 	f.Reason = fmt.Sprintf("The scrub that ended at %s could not read %s of %s at offset %d on %s.",
 		prose.Date(uint64(j.lastWordOfScrubs().Ended)), prose.Size(b.Bytes), v.target(), b.Offset, prose.List(j.namesOf(b.Unreadable), "and"))
+	if b.Rotten != 0 {
+		f.Reason += fmt.Sprintf(" It fails its checksum on %s.", prose.List(j.namesOf(b.Rotten), "and"))
+	}
 	f.Doing, f.Risk = "This finding stays until the next scrub, even if the block has been written since.", "That block has fewer copies than the others."
 	if b.IsLost {
 		f.Risk = riskOfLostBlock
-		f.Advise(j.stepsToGiveUp(v, b.Offset))
+		f.Advise(j.stepsToGiveUp(v, b.Offset, b.Rotten != 0))
 	} else {
 		j.adviseScrubThatWrites(&f, "A scrub mends the block.", j.adm("scrub", v.resource))
 	}

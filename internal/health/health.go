@@ -88,6 +88,8 @@ type Volume struct {
 	RoomBytes  uint64 `json:"room-bytes"` // How large it could be on the disk here; 0 without a disk.
 	Copies     int    `json:"copies"`
 	GoodCopies int    `json:"good-copies"`
+	// Checksums is nil if the disk here keeps none.
+	Checksums *Checksums `json:"checksums,omitempty"`
 }
 
 // Context is what a snapshot does not say. The zero value is usable.
@@ -140,8 +142,9 @@ func Judge(r *control.Resource, in Context) Report {
 	for i, v := range j.volumes {
 		j.volume(v)
 		j.promise(v)
+		j.checksums(v)
 		summary := Volume{Number: v.Volume, Disk: v.Info.DiskState.String(), IsClient: v.client(),
-			Bytes: v.Stats.Size << 9, RoomBytes: v.Facts.Room << 9, Copies: v.copies(), GoodCopies: v.goodCopies()}
+			Bytes: v.Stats.Size << 9, RoomBytes: v.Facts.Room << 9, Copies: v.copies(), GoodCopies: v.goodCopies(), Checksums: ChecksumsOf(v.Device)}
 		j.report.Volumes = append(j.report.Volumes, summary)
 		if i == 0 || summary.GoodCopies < j.report.GoodCopies {
 			j.report.GoodCopies, j.report.Copies = summary.GoodCopies, summary.Copies

@@ -53,8 +53,12 @@ func resultOf(s *control.Scrub) string {
 	if s.Differing+s.Mended+s.Repaired+s.Left == 0 {
 		return "All copies were equal and could be read."
 	}
-	return fmt.Sprintf("Blocks that differed: %d. Of these it has repaired: %d. Unreadable blocks that it has mended: %d. Blocks that it has left: %d.",
+	text := fmt.Sprintf("Blocks that differed: %d. Of these it has repaired: %d. Unreadable blocks that it has mended: %d. Blocks that it has left: %d.",
 		s.Differing, s.Repaired, s.Mended, s.Left)
+	if n := s.Checksums.Mended; n > 0 {
+		text += fmt.Sprintf(" Of the mended blocks, %d had failed their checksums.", n)
+	}
+	return text
 }
 
 func progressOf(s *control.Scrub) string {
@@ -134,6 +138,9 @@ func (j *judge) differencesOfScrub(v *volume) {
 	}
 	if outvoted != 0 {
 		f.Reason += fmt.Sprintf(" %s outvoted.", are(j.namesOf(outvoted)))
+	}
+	if slices.ContainsFunc(blocks, func(b control.ScrubBlocks) bool { return b.ByChecksum }) {
+		f.Reason += " A copy that fits its checksum counts as a majority against copies that have none."
 	}
 	f.Doing, f.Risk = "The daemon overwrites no readable copy by itself. This finding stays until the next scrub.", riskOfDifferences
 	if s.State == control.ScrubAsking {

@@ -29,6 +29,15 @@ func TestScrubsAndBadSectors(t *testing.T) {
 		s.disk.Facts.Unreadable[0], s.disk.Facts.Unreadable[1], s.disk.Facts.UnreadableCount, s.disk.Facts.BadPlaces = 17, 1, 1, 1
 	}
 	noPrimary := func(s scene) { s.Info.Role = genl.RoleSecondary }
+	sums := func(known, unlearnt uint64) func(scene) {
+		return func(s scene) {
+			f := &s.disk.Facts
+			s.disk.Stats.Size, f.HasSums, f.SumsAreCounted, f.SumsKnown, f.SumsUnlearnt = 1<<21, true, true, known, unlearnt
+		}
+	}
+	rot := func(s scene) { s.disk.Facts.RottenRanges, s.disk.Facts.Mismatches = 1, 3 }
+	vouched := outvoted
+	vouched.ByChecksum = true
 	type changes = []func(scene)
 	const repair, giveUp = "urbdadm scrub --repair r0", "urbdadm scrub --give-up 8192 r0/0"
 
@@ -69,6 +78,16 @@ func TestScrubsAndBadSectors(t *testing.T) {
 			kinds: "not-connected bad-sector", commands: "*", says: "Bring the disk of beta back"},
 		{name: "no disk can read the block", nodes: 2, scrubs: control.Scrubs{Complete: ended(1, lost)}, changes: changes{badSector}, kinds: "bad-sector", says: giveUp},
 		{name: "the same after a reboot", nodes: 2, scrubs: control.Scrubs{Complete: ended(1, lost)}, kinds: "bad-sector", says: giveUp},
+
+		{name: "no checksums", nodes: 2, says: "keeps no checksums"},
+		{name: "an empty volume is protected", nodes: 2, changes: changes{sums(0, 0)}, says: "has lost none (100 %)"},
+		{name: "after a crash", nodes: 2, changes: changes{sums(3<<19, 1<<19)}, says: "75.0 % of the blocks"},
+		{name: "nothing is learnt beside a kernel", nodes: 2, changes: changes{sums(0, 1<<19), func(s scene) { s.beta.Facts.LacksScrubs = true }}, says: "only when it is written"},
+		{name: "rot was mended", nodes: 2, changes: changes{sums(8, 0), func(s scene) { s.disk.Facts.BadPlaces, s.disk.Facts.Mismatches, s.disk.Facts.MendedRot = 1, 3, 2 }},
+			kinds: "disk-errors", commands: "dmesg", says: "Rotten blocks that were mended: 2"},
+		{name: "rot waits for a Primary", nodes: 2, changes: changes{sums(8, 0), badSector, rot, noPrimary}, kinds: "bad-sector", commands: "urbdadm primary r0", says: "fails its checksum"},
+		{name: "all copies are rotten", nodes: 2, scrubs: control.Scrubs{Complete: ended(1, lost)}, changes: changes{sums(8, 0), badSector, rot}, kinds: "bad-sector", says: "--copy-out 8192"},
+		{name: "a checksum decides between two disks", nodes: 2, scrubs: control.Scrubs{Complete: ended(1, vouched)}, kinds: "blocks-differ", commands: repair},
 	} {
 		s := newScene(c.nodes)
 		text, _ := json.Marshal(c.scrubs)

@@ -3,6 +3,7 @@ package prose
 
 import (
 	"fmt"
+	"math"
 	"strings"
 	"time"
 )
@@ -44,4 +45,12 @@ func Date[Seconds int64 | uint64](seconds Seconds) string {
 // DateWithZone is Date with the name of the zone, for a time that is compared with another node's.
 func DateWithZone[Seconds int64 | uint64](seconds Seconds) string {
 	return time.Unix(int64(seconds), 0).Format(time.DateTime + " MST")
+}
+
+// Share writes a part of a whole in percent. It rounds down, so that only the whole is "100 %".
+func Share(part, whole uint64) string {
+	if part >= whole {
+		return "100 %"
+	}
+	return fmt.Sprintf("%.1f %%", min(math.Floor(1000*float64(part)/float64(whole)), 999)/10)
 }

@@ -6,7 +6,8 @@
 //
 //	command ──► Keeper ◄──notes──► the keepers of the peers
 //	              ├─ store   the file in /var/lib/urbd, read and written by a goroutine for which nobody waits
-//	              └─ job ──► pacer ──► mend.Volume
+//	              ├─ job ──► pacer ──► mend.Volume
+//	              └─ student, for each disk with checksums ──► lessons, here or on the Primary ──► pacer ──► mend.Volume
 //
 // These rules hold:
 //

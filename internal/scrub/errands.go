@@ -47,7 +47,7 @@ func (j *job) giveUp(ctx context.Context) error {
 				continue
 			}
 			var outcome mend.Outcome
-			if outcome, err = copies.Mend(ctx, b, mend.Policy{GiveUp: true}); outcome == mend.Mended {
+			if outcome, err = j.k.mend(ctx, v.Number, copies, b, mend.Policy{GiveUp: true}); outcome == mend.Mended {
 				j.s.Mended = 1
 			} else if err == nil {
 				err = mend.ErrInterrupted

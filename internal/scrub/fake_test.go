@@ -40,6 +40,9 @@ type cluster struct {
 	bytes     uint64
 	rate      uint64
 	disks     [nodes]map[uint64]byte // By offset.
+	sums      [nodes]fakeSums
+	oldNodes  uint32 // They give no lessons.
+	lookers   uint32 // The nodes that have looked.
 	primaries uint32
 	up        uint32
 	read      uint64                                 // The bytes of all looks for digests.
@@ -81,7 +84,7 @@ func (c *cluster) change(do func()) {
 }
 
 func (c *cluster) boot(i uint8) {
-	k := NewKeeper(member{c, i}, zerolog.Nop())
+	k := NewKeeper(member{c, i}, NewTurn(), zerolog.Nop())
 	k.many = 10
 	if c.readFile != nil {
 		k.store.read = c.readFile
@@ -152,8 +155,8 @@ func (m member) takeView() View {
 	if c.up&self == 0 {
 		peers = 0
 	}
-	return View{Dir: c.dirs[m.self], Self: m.self, Primaries: c.primaries & (peers | self), Connected: peers, Able: peers,
-		Volumes: []Volume{{Bytes: c.bytes, Disks: 1<<nodes - 1, Good: peers | self, Stamp: uint64(m.self) + 1, Rate: c.rate}}}
+	return View{Dir: c.dirs[m.self], Self: m.self, Primaries: c.primaries & (peers | self), Connected: peers, Able: peers, Teachers: peers &^ c.oldNodes,
+		Volumes: []Volume{{Bytes: c.bytes, Disks: 1<<nodes - 1, Good: peers | self, Stamp: uint64(m.self) + 1, Rate: c.rate, Sums: c.sums[m.self].Sums}}}
 }
 
 func (m member) Latencies(context.Context) (Latencies, error) { return Latencies{}, nil }
@@ -178,6 +181,7 @@ func (m member) look(ctx context.Context, r look.Request, data []byte) (look.Res
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	answering := nodes
+	c.lookers |= nodeSet(m.self)
 	if c.meddle != nil {
 		seen, absent := c.meddle(r)
 		if answering -= absent; seen != nil {
@@ -187,7 +191,7 @@ func (m member) look(ctx context.Context, r look.Request, data []byte) (look.Res
 	seen, from := look.Result{Disks: nodes, Block: block}, r.Sector.Bytes()
 	for i := range uint8(answering) {
 		if c.up&nodeSet(i) != 0 && (r.Kind != look.Data || r.From == i) {
-			seen.Copies = append(seen.Copies, c.copyOf(i, r, data))
+			seen.Copies = append(seen.Copies, c.sums[i].check(c.copyOf(i, r, data), c.disks[i], r))
 		}
 	}
 	switch {
@@ -201,8 +205,10 @@ func (m member) look(ctx context.Context, r look.Request, data []byte) (look.Res
 	case !slices.Equal(seen.Copies, r.Expected):
 		return look.Result{Outcome: look.Changed}, nil
 	}
-	for _, disk := range c.disks {
-		disk[from] = data[0]
+	for i, disk := range c.disks {
+		if disk[from] = data[0]; c.sums[i].known != nil {
+			c.sums[i].known[from] = data[0]
+		}
 	}
 	return look.Result{Outcome: look.Replaced}, nil
 }

@@ -105,8 +105,8 @@ func (j *job) run(ctx context.Context) {
 }
 
 func (j *job) report() {
-	if mended := j.k.mendedAside.Swap(0); !isErrand(j.s.Options) {
-		j.s.Mended += mended
+	if mended := j.k.mends.takeAside(); !isErrand(j.s.Options) {
+		j.count(mended)
 	}
 	j.s.Step++
 	j.reportedAt = time.Now()
@@ -178,7 +178,7 @@ func (j *job) runPasses(ctx context.Context) error {
 			j.beginSecondPass()
 		default:
 			j.s.State, j.s.Why = control.ScrubRunning, ""
-			return j.k.MendAside(ctx, func() bool { return false }) // A mend that is under way has to be counted first.
+			return j.k.awaitMendAside(ctx)
 		}
 	}
 }

@@ -26,8 +26,8 @@ type Keeper struct {
 	store store
 	many  uint64 // It is manyBlocks, except in tests.
 
-	mendingAside chan struct{} // It has an element while MendAside runs.
-	mendedAside  atomic.Uint64 // What MendAside has mended since the job's last report.
+	mends    mends
+	learning learning
 
 	pieces   chan Piece  // What a peer has sent of a saved block.
 	isGiving atomic.Bool // A saved block is being read for a peer.
@@ -49,9 +49,10 @@ type Keeper struct {
 }
 
 // NewKeeper returns a keeper that does nothing until Run is called.
-func NewKeeper(res Resource, log zerolog.Logger) *Keeper {
-	return &Keeper{res: res, log: log, due: make(chan struct{}, 1), store: store{log: log, read: recordKind.ReadBytes}, many: manyBlocks, mendingAside: make(chan struct{}, 1),
-		pieces: make(chan Piece, mostPieces), stamps: map[uint32]uint64{}, peers: map[uint8]*control.Scrubs{}, early: map[uint8]*control.Scrub{}}
+func NewKeeper(res Resource, turn Turn, log zerolog.Logger) *Keeper {
+	return &Keeper{res: res, log: log, due: make(chan struct{}, 1), store: store{log: log, read: recordKind.ReadBytes}, many: manyBlocks, mends: newMends(),
+		learning: learning{turn: turn, pacer: &pacer{latencies: res.Latencies}, students: map[uint32]*student{}, lessons: map[pupil]*lesson{}},
+		pieces:   make(chan Piece, mostPieces), stamps: map[uint32]uint64{}, peers: map[uint8]*control.Scrubs{}, early: map[uint8]*control.Scrub{}}
 }
 
 // Wake says that a role, a disk or the configuration has changed.
@@ -74,6 +75,12 @@ func (k *Keeper) Regreet() {
 func (k *Keeper) Take(from uint8, n Note) {
 	k.takeBlockNote(from, n)
 	k.mu.Lock()
+	if n.Lesson != nil {
+		k.takeLesson(from, *n.Lesson)
+	}
+	if n.MendedRot != nil {
+		k.mends.countOwnRot(*n.MendedRot)
+	}
 	n.Scrubs = withoutAbsurd(n.Scrubs)
 	merge(&k.known, control.Scrubs{Since: n.Since, Latest: n.Latest, Errand: n.Errand})
 	// A complete scrub comes in a note of its own, and waits until a latest one is known that is not older.
@@ -90,21 +97,6 @@ func (k *Keeper) Take(from uint8, n Note) {
 	}
 	k.mu.Unlock()
 	k.Wake()
-}
-
-// MendAside runs a mend that is not the scrub's own. The daemon mends a bad sector as soon as a read has met it, so it is often
-// quicker than the scrub whose read that was. The scrub counts the block all the same.
-func (k *Keeper) MendAside(ctx context.Context, mend func() (isMended bool)) error {
-	select {
-	case k.mendingAside <- struct{}{}:
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-	if mend() {
-		k.mendedAside.Add(1)
-	}
-	<-k.mendingAside
-	return nil
 }
 
 // Scrubs returns the record. A scrub that nobody in reach runs is shown as waiting.
@@ -145,6 +137,7 @@ func (k *Keeper) Run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			k.endJob()
+			k.learning.tasks.Wait()
 			k.storeRecord(true)
 			k.store.close()
 			return
@@ -156,6 +149,7 @@ func (k *Keeper) Run(ctx context.Context) {
 		}
 		k.followData(view)
 		k.steer(ctx, &view)
+		k.steerLearning(ctx, &view)
 		k.tell(ctx, &view)
 		k.storeRecord(false)
 	}
@@ -278,7 +272,7 @@ func (k *Keeper) steer(ctx context.Context, view *View) {
 	s.Turn, s.Node, s.State, s.Why = s.Turn+1, view.Self, control.ScrubRunning, ""
 	s.HadPrimary = s.HadPrimary || view.isOnlyPrimary()
 	k.report(s)
-	k.mendedAside.Store(0)
+	k.mends.takeAside()
 	k.job = startJob(ctx, k, s, view)
 }
 

@@ -3,6 +3,7 @@ package scrub
 import (
 	"context"
 	"errors"
+	"math/bits"
 	"slices"
 	"sync"
 
@@ -24,8 +25,8 @@ var holeSizes = []uint64{1 << 30, 64 << 20}
 // stretch is a range of a volume that has been compared or skipped.
 type stretch struct {
 	from, end uint64
-	blocks    []mend.Block
-	err       error
+	mend.Report
+	err error
 }
 
 // scan goes from the position to the end of a volume.
@@ -33,39 +34,33 @@ func (j *job) scan(ctx context.Context, v Volume) error {
 	if j.s.Position.Volume != v.Number {
 		j.s.Position = control.ScrubPlace{Volume: v.Number}
 	}
-	r := reader{volume: v, copies: ofAllDisks(j.copies(v.Number)), out: make(chan chan stretch, extentsAhead)}
+	// A volume with one disk learns too. There is no other copy that could know better.
+	r := reader{volume: v, copies: ofAllDisks(j.copies(v.Number)), leastCopies: bits.OnesCount32(v.Disks)}
 	if j.s.IsRepairing {
 		r.nextSuspect = j.nextSuspect
 	}
-	readCtx, cancel := context.WithCancel(ctx)
-	defer r.tasks.Wait()
-	defer cancel()
-	from := j.s.Position.Offset
-	r.tasks.Go(func() { r.readFrom(readCtx, from) })
-	for next := range r.out {
-		s := <-next
-		if s.err != nil {
-			return s.err
-		}
+	return r.each(ctx, j.s.Position.Offset, func(s stretch) error {
 		if err := j.settle(ctx, v.Number, s); err != nil {
 			return err
 		}
 		j.moveTo(control.ScrubPlace{Volume: v.Number, Offset: s.end})
-		if err := j.checkMany(); err != nil {
-			return err
-		}
-	}
-	return ctx.Err()
+		return j.checkMany()
+	})
 }
 
-// copies returns the copies of a volume at the job's pace. A look that only reads is repeated if it was dropped, because the
-// reason mostly passes soon, and all extents that were compared ahead would be lost.
+// copies returns the copies of a volume at the job's pace.
 func (j *job) copies(volume uint32) mend.Volume {
-	paced := j.pacer.pace(volume, j.k.res.Copies(volume))
+	return repeatingDropped(j.pacer.pace(volume, j.k.res.Copies(volume)))
+}
+
+// repeatingDropped repeats a look that only reads if it was dropped, because the reason mostly passes soon, and all extents that
+// were compared ahead would be lost. A look that learns is not repeated, because it could then meet fewer disks than have agreed.
+func repeatingDropped(copies mend.Volume) mend.Volume {
 	return func(ctx context.Context, r look.Request, data []byte) (look.Result, error) {
+		learns := r.Kind == look.Sums && r.Learners != 0
 		for delay := firstPause; ; delay *= 2 {
-			seen, err := paced(ctx, r, data)
-			if err != nil || seen.Outcome != look.Dropped || r.Expected != nil || r.Tested != 0 || delay > longestPause {
+			seen, err := copies(ctx, r, data)
+			if err != nil || seen.Outcome != look.Dropped || r.Expected != nil || r.Tested != 0 || learns || delay > longestPause {
 				return seen, err
 			}
 			if err := pause.For(ctx, delay); err != nil {
@@ -101,9 +96,29 @@ func (j *job) nextSuspect(p control.ScrubPlace, end uint64) uint64 {
 type reader struct {
 	volume      Volume
 	copies      mend.Volume
+	leastCopies int                                           // So many disks have to agree before one learns a checksum.
 	nextSuspect func(p control.ScrubPlace, end uint64) uint64 // It is nil in the first pass.
 	out         chan chan stretch                             // In the order of their offsets.
 	tasks       sync.WaitGroup
+}
+
+// each calls settle for the stretches from an offset to the end of the volume, in their order.
+func (r *reader) each(ctx context.Context, from uint64, settle func(stretch) error) error {
+	r.out = make(chan chan stretch, extentsAhead)
+	readCtx, cancel := context.WithCancel(ctx)
+	defer r.tasks.Wait()
+	defer cancel()
+	r.tasks.Go(func() { r.readFrom(readCtx, from) })
+	for next := range r.out {
+		s := <-next
+		if s.err != nil {
+			return s.err
+		}
+		if err := settle(s); err != nil {
+			return err
+		}
+	}
+	return ctx.Err()
 }
 
 func (r *reader) readFrom(ctx context.Context, at uint64) {
@@ -156,9 +171,9 @@ func (r *reader) skip(ctx context.Context, at uint64) (end uint64, err error) {
 func (r *reader) compare(ctx context.Context, extent mend.Range) stretch {
 	isHole, report, err := r.copies.IsHole(ctx, extent)
 	if err == nil && !isHole {
-		report, err = r.copies.Compare(ctx, extent)
+		report, err = r.copies.Learn(ctx, extent, r.leastCopies)
 	}
-	return stretch{extent.Offset, extent.Offset + uint64(extent.Bytes), report.Blocks, err}
+	return stretch{extent.Offset, extent.Offset + uint64(extent.Bytes), report, err}
 }
 
 // settle mends the blocks of a stretch as far as the pass may. What is left counts only when the whole stretch is settled,
@@ -169,16 +184,19 @@ func (j *job) settle(ctx context.Context, volume uint32, s stretch) error {
 		policy.Repair, policy.Keep = j.s.Options.Repair, j.s.Options.Keep
 		policy.Save = func(c mend.Change) error { return j.save(ctx, volume, c) }
 	}
-	left := s.blocks
+	left := s.Blocks
 	if j.mayWrite {
 		var err error
-		if left, err = j.mendAll(ctx, volume, s.blocks, policy); err != nil {
+		if left, err = j.mendAll(ctx, volume, s.Blocks, policy); err != nil {
 			return err
 		}
 	}
 	j.s.Left += countBlocks(left, func(mend.Block) bool { return true })
 	for _, b := range left {
 		j.list(volume, b)
+	}
+	if sums := &j.s.Checksums; !j.s.IsRepairing {
+		sums.Nodes, sums.Learnt, sums.Lacking = sums.Nodes|s.Keepers, sums.Learnt+s.Learnt, sums.Lacking+s.Lacking
 	}
 	if !j.s.IsRepairing && len(left) > 0 {
 		j.s.Differing += countBlocks(left, mend.Block.Differs)
@@ -203,12 +221,11 @@ const mostTries = 4
 
 // mendAll mends what a policy allows, and returns the blocks that are left.
 func (j *job) mendAll(ctx context.Context, volume uint32, blocks []mend.Block, policy mend.Policy) (left []mend.Block, err error) {
-	copies := j.copies(volume)
 	var done []mend.Block
 	for _, b := range blocks {
 		var rest []mend.Block
 		var isMended bool
-		if rest, isMended, err = mendBlock(ctx, copies, b, policy, mostTries); err != nil {
+		if rest, isMended, err = j.mendBlock(ctx, volume, b, policy, mostTries); err != nil {
 			break
 		}
 		if left = append(left, rest...); isMended {
@@ -216,13 +233,27 @@ func (j *job) mendAll(ctx context.Context, volume uint32, blocks []mend.Block, p
 		}
 	}
 	j.s.Repaired += countBlocks(done, mend.Block.Differs)
-	j.s.Mended += countBlocks(done, func(b mend.Block) bool { return !b.Differs() })
+	var mended tally
+	for i, b := range done {
+		isSameBlock := i > 0 && done[i-1].Offset/unit.BlockSize == b.Offset/unit.BlockSize && !done[i-1].Differs()
+		if !b.Differs() && !isSameBlock {
+			mended.add(b)
+		}
+	}
+	j.count(mended)
 	return left, err
 }
 
+func (j *job) count(mended tally) {
+	j.s.Mended += mended.blocks
+	j.s.Checksums.Mended += mended.rotten
+	j.s.Checksums.MendedOn |= mended.rottenOn
+}
+
 // mendBlock mends one block. If the block has changed meanwhile, it is compared again.
-func mendBlock(ctx context.Context, copies mend.Volume, b mend.Block, policy mend.Policy, tries int) (left []mend.Block, isMended bool, err error) {
-	outcome, err := copies.Mend(ctx, b, policy)
+func (j *job) mendBlock(ctx context.Context, volume uint32, b mend.Block, policy mend.Policy, tries int) (left []mend.Block, isMended bool, err error) {
+	copies := j.copies(volume)
+	outcome, err := j.k.mend(ctx, volume, copies, b, policy)
 	switch {
 	case errors.Is(err, mend.ErrNotTaken), err == nil && (outcome == mend.Left || outcome == mend.Changed && tries == 0):
 		return []mend.Block{b}, false, nil
@@ -234,7 +265,7 @@ func mendBlock(ctx context.Context, copies mend.Volume, b mend.Block, policy men
 		return nil, false, err
 	}
 	for _, part := range report.Blocks {
-		rest, isPartMended, err := mendBlock(ctx, copies, part, policy, tries-1)
+		rest, isPartMended, err := j.mendBlock(ctx, volume, part, policy, tries-1)
 		if err != nil {
 			return nil, false, err
 		}
@@ -246,7 +277,8 @@ func mendBlock(ctx context.Context, copies mend.Volume, b mend.Block, policy men
 // list adds a block to those that the record names.
 func (j *job) list(volume uint32, b mend.Block) {
 	next := control.ScrubBlocks{ScrubPlace: control.ScrubPlace{Volume: volume, Offset: b.Offset}, Bytes: uint64(b.Bytes),
-		Differs: b.Differs(), Outvoted: nodeSet(b.Outvoted()...), Unreadable: nodeSet(b.Unreadable()...), IsLost: b.IsLost()}
+		Differs: b.Differs(), Outvoted: nodeSet(b.Outvoted()...), Unreadable: nodeSet(b.Unreadable()...), IsLost: b.IsLost(),
+		Rotten: nodeSet(b.Rotten()...), ByChecksum: b.IsDecidedByChecksum()}
 	j.s.Outvoted |= next.Outvoted
 	if n := len(j.s.Blocks); n > 0 {
 		last := &j.s.Blocks[n-1]

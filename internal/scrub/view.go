@@ -8,6 +8,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/internal/scrub/mend"
+	"github.com/urbd/urbd/replication/checksum"
 )
 
 // This file has what a keeper sees of its resource.
@@ -18,6 +19,8 @@ type Resource interface {
 	Copies(volume uint32) mend.Volume
 	// Latencies counts the requests that applications on this node have had answered.
 	Latencies(ctx context.Context) (Latencies, error)
+	// AskSums carries out a Survey or a Learnt for the region at an offset of our disk, and returns whether it lacks checksums.
+	AskSums(ctx context.Context, volume uint32, kind checksum.Kind, offset uint64) (lacks bool, _ error)
 	Send(ctx context.Context, node uint8, n Note) error
 }
 
@@ -29,6 +32,7 @@ type View struct {
 	Primaries uint32
 	Connected uint32   // The peers that are connected.
 	Able      uint32   // Those of them that know scrubs.
+	Teachers  uint32   // Those of them that give lessons.
 	Volumes   []Volume // In the order of their numbers.
 }
 
@@ -40,6 +44,7 @@ type Volume struct {
 	Good   uint32 // Those of them that are UpToDate and in reach.
 	Stamp  uint64 // It names the meta data of our disk. It is 0 without a disk.
 	Rate   uint64 // The limit that the options set, in bytes per second, or 0.
+	Sums   Sums
 }
 
 func nodeSet(nodes ...uint8) (set uint32) {
@@ -107,6 +112,13 @@ func (v *View) checkDisks() error {
 		}
 	}
 	return v.checkPrograms()
+}
+
+func (v *View) volume(number uint32) (Volume, bool) {
+	if i := slices.IndexFunc(v.Volumes, func(vol Volume) bool { return vol.Number == number }); i >= 0 {
+		return v.Volumes[i], true
+	}
+	return Volume{}, false
 }
 
 // volumeAt returns the first volume that has bytes at or behind a place.

@@ -98,6 +98,16 @@ groups:
           summary: "The last scrub of {{ $labels.name }} has {{ $labels.result }} {{ $value }} blocks."
           description: "The copies are whole there again, but a disk may be going bad. Run on {{ $labels.instance }}: urbdadm health --all-nodes {{ $labels.name }}"
 
+      # A mismatch is a finding for a day, and fires UrbdResourceNeedsAttention.
+      - alert: UrbdChecksumsUnlearnt
+        expr: urbd_device_checksums_unlearnt_bytes > 0
+        for: 2d
+        labels:
+          severity: info
+        annotations:
+          summary: "A part of {{ $labels.name }}/{{ $labels.volume }} on {{ $labels.instance }} has had no checksums for two days."
+          description: "Rot in that part would be served. Run there: urbdadm health {{ $labels.name }}"
+
       # An error of the backup is a finding, and fires UrbdResourceNeedsAttention.
       - alert: UrbdBackupOld
         expr: (time() - urbd_backup_newest_timestamp_seconds) and urbd_backup_overdue == 1

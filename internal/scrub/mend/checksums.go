@@ -47,6 +47,9 @@ func (b Block) IsDecidedByChecksum() bool {
 	return !hasMajority && len(b.Outvoted()) > 0
 }
 
+// learningTries is how often the disks are asked to learn a range. A disk learns nothing while another Primary writes there.
+const learningTries = 3
+
 func (c *comparison) mayLearnFrom(b Block) bool {
 	return c.leastCopies > 0 && len(b.Copies) >= c.leastCopies && b.isSound() && b.withCheck(look.Lacks) != 0
 }
@@ -59,7 +62,9 @@ func (c *comparison) learn(ctx context.Context, request look.Request, learners u
 	seen, err := c.look(ctx, request, nil)
 	b := Block{Copies: seen.Copies}
 	if err == nil && b.isSound() && len(b.Copies) >= c.leastCopies {
-		c.Learnt += uint64(request.Bytes)
+		if b.withCheck(look.Lacks) == 0 {
+			c.Learnt += uint64(request.Bytes)
+		}
 		return seen, nil
 	}
 	for i, answer := range seen.Copies {
@@ -74,12 +79,6 @@ func (c *comparison) learn(ctx context.Context, request look.Request, learners u
 	}
 	_, forgetErr := c.look(ctx, look.Request{Kind: look.Forget, Sector: request.Sector, Bytes: request.Bytes, Learners: learners}, nil)
 	return seen, cmp.Or(err, forgetErr)
-}
-
-func (c *comparison) countLacking(b Block) {
-	if b.withCheck(look.Lacks) != 0 {
-		c.Lacking += uint64(b.Bytes)
-	}
 }
 
 // ErrUnreadable says that a disk cannot read a range at all.

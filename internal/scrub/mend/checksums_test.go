@@ -100,12 +100,12 @@ func TestDisksLearnOnlyWhereTheyAgree(t *testing.T) {
 	c := newSummed(true, true, false)
 	c.data[2][someBlock] = 1
 	for _, leastCopies := range []int{0, 4} {
-		if report := c.learn(t, leastCopies); len(c.sums[0]) > 0 || report.Lacking != volumeBytes || report.Keepers != 3 {
+		if report := c.learn(t, leastCopies); len(c.sums[0]) > 0 || report.Lacking != volumeBytes-4096 || report.Keepers != 3 {
 			t.Errorf("%d copies have to agree: %d checksums, and %+v", leastCopies, len(c.sums[0]), report)
 		}
 	}
 	report := c.learn(t, 2)
-	if _, isKnown := c.sums[0][someBlock]; isKnown || len(c.sums[1]) != allBlocks-1 || report.Learnt != volumeBytes-4096 || report.Lacking != 4096 {
+	if _, isKnown := c.sums[0][someBlock]; isKnown || len(c.sums[1]) != allBlocks-1 || report.Learnt != volumeBytes-4096 || report.Lacking != 0 {
 		t.Errorf("%d checksums, and %+v", len(c.sums[1]), report)
 	}
 	c.before = func(r look.Request) {
@@ -160,6 +160,7 @@ func TestWhatChecksumsDecide(t *testing.T) {
 	}{
 		{"a rotten copy", false, []byte{7, 7}, []byte{1, 7}, []byte{7, 7}},
 		{"a rotten copy beside one without a checksum", false, []byte{7, none}, []byte{1, 7}, []byte{7, 7}},
+		{"a wrong checksum", false, []byte{1, 7}, []byte{7, 7}, []byte{7, 7}},
 		{"two rotten copies of three", false, []byte{7, 7, 7}, []byte{1, 1, 7}, []byte{7, 7, 7}},
 		{"no good copy", true, []byte{7, 7}, []byte{1, 2}, []byte{1, 2}},
 		{"one checksum, and no repair", false, []byte{none, 7}, []byte{1, 7}, []byte{1, 7}},

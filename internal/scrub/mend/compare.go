@@ -33,8 +33,8 @@ type Report struct {
 	Disks  int // How many disks the volume is configured to have.
 
 	Keepers uint32 // A bit for each node whose disk has said that it stores checksums.
-	Learnt  uint64 // The bytes of the ranges in which a disk has learnt checksums.
-	Lacking uint64 // The bytes of the ranges in which a disk still lacks one.
+	Learnt  uint64 // The bytes of the ranges in which the disks have learnt all that they lacked.
+	Lacking uint64 // The bytes of the sound ranges in which a disk still lacks a checksum.
 }
 
 // comparison is one call of Compare or Learn.
@@ -71,7 +71,7 @@ func (c *comparison) compare(ctx context.Context, r Range, size uint32) error {
 	request := r.request(look.Sums)
 	request.Keeps = size == unit.BlockSize
 	seen, err := c.look(ctx, request, nil)
-	if err == nil && size >= unit.BlockSize && c.mayLearnFrom(Block{Copies: seen.Copies}) {
+	for try := 0; try < learningTries && err == nil && size >= unit.BlockSize && c.mayLearnFrom(Block{Copies: seen.Copies}); try++ {
 		seen, err = c.learn(ctx, request, Block{Copies: seen.Copies}.withCheck(look.Lacks))
 	}
 	if err != nil {
@@ -84,7 +84,9 @@ func (c *comparison) compare(ctx context.Context, r Range, size uint32) error {
 	c.Keepers |= b.withCheck(look.Lacks) | b.withCheck(look.Fits) | b.withCheck(look.Fails)
 	switch {
 	case b.isSound():
-		c.countLacking(b)
+		if b.withCheck(look.Lacks) != 0 {
+			c.Lacking += uint64(r.Bytes)
+		}
 		return nil
 	case size > unit.BlockSize:
 		for size /= fanOut; size > unit.BlockSize && r.Bytes <= size; {
@@ -99,7 +101,6 @@ func (c *comparison) compare(ctx context.Context, r Range, size uint32) error {
 			return err
 		}
 	}
-	c.countLacking(b)
 	c.Blocks = append(c.Blocks, b)
 	return nil
 }

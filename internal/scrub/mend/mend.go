@@ -1,6 +1,7 @@
 package mend
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -93,6 +94,8 @@ func (v Volume) saveLosers(ctx context.Context, b Block, winner look.Copy, data 
 		case c.Check == look.Fails && p.Save != nil:
 			if change.Losers[c.Node], err = v.ReadAsIs(ctx, b.Range, c.Node); errors.Is(err, ErrUnreadable) {
 				err = errChanged
+			} else if bytes.Equal(change.Losers[c.Node], data) { // Its checksum is wrong, or another mend was quicker.
+				delete(change.Losers, c.Node)
 			}
 		case !c.IsUnreadable && c.Sum != winner.Sum:
 			change.Losers[c.Node] = make([]byte, b.Bytes)

@@ -156,14 +156,13 @@ func (c *scrubCall) printScrub(s *control.Scrub) int {
 	default:
 		c.say("Differences remain in %s. The scrub of %s ended at %s, after %v.", blocksOf(s.Left), prose.Bytes(s.Total), prose.Date(s.Ended), took)
 	}
-	if s.Mended > 0 {
-		c.detail("mended", "%s that a disk could not read", blocksOf(s.Mended))
-	}
+	c.printMended(s)
 	if s.Repaired > 0 || s.Saved.ID == s.ID {
 		c.detail("repaired", "%s. The overwritten copies are saved on %s, and 'urbdadm scrub %s --undo' brings them back.",
 			blocksOf(s.Repaired), c.names(s.Saved.Nodes), c.res.Name)
 	}
 	c.printLeft(s)
+	c.printChecksums(s)
 	for _, step := range c.nextSteps(s) {
 		c.detail("next", "%s", step)
 	}
@@ -175,12 +174,16 @@ func (c *scrubCall) printLeft(s *control.Scrub) {
 	for _, b := range s.Blocks {
 		var faults []string
 		switch {
+		case b.Rotten != 0:
+			faults = append(faults, c.faultOfRot(b))
 		case b.IsLost:
 			faults = append(faults, "no disk can read it")
 		case b.Unreadable != 0:
 			faults = append(faults, c.names(b.Unreadable)+" cannot read it")
 		}
 		switch {
+		case b.ByChecksum:
+			faults = append(faults, "the copy of "+c.names(b.Outvoted)+" has no checksum, and differs from one that fits its checksum")
 		case b.Outvoted != 0:
 			faults = append(faults, "the majority outvotes "+c.names(b.Outvoted))
 		case b.Differs:
@@ -230,6 +233,9 @@ func (c *scrubCall) nextSteps(s *control.Scrub) (steps []string) {
 	if i := slices.IndexFunc(s.Blocks, func(b control.ScrubBlocks) bool { return b.IsLost }); i >= 0 {
 		steps = append(steps, fmt.Sprintf("Restore the file that has a lost block from a backup, or give the block up: '%s'.",
 			c.commandFor(control.ScrubOptions{GiveUp: &s.Blocks[i].ScrubPlace})))
+	}
+	if i := slices.IndexFunc(s.Blocks, func(b control.ScrubBlocks) bool { return b.IsLost && b.Rotten != 0 }); i >= 0 {
+		steps = append(steps, c.stepToRottenBytes(s.Blocks[i].ScrubPlace))
 	}
 	return steps
 }
@@ -299,7 +305,11 @@ func (c *scrubCall) listSaved() (failed error) {
 			return nil
 		})
 		failed = errors.Join(failed, err)
-		c.say("The scrub with the ID %d has saved %s of %s at %s in %s.", f.Scrub, blocksOf(count), c.names(losers), prose.Date(f.Begun.Unix()), f.Path)
+		by := "The scrub with the ID %d has"
+		if f.HasRot() {
+			by = "The mends of rotten blocks with the ID %d have"
+		}
+		c.say(by+" saved %s of %s at %s in %s.", f.Scrub, blocksOf(count), c.names(losers), prose.Date(f.Begun.Unix()), f.Path)
 		for _, line := range lines {
 			c.detail("block", "%s", line)
 		}

@@ -28,10 +28,10 @@ import (
 // This file has the command scrub. The daemons do the work, and the command follows it. report.go has its texts.
 
 var scrubVerb = verb.Verb{Name: "scrub", TakesResources: true, UsageCode: exitNotFinished, Usage: "{all|RESOURCE...}", Run: run(command.scrub), Example: "scrub r0 --repair",
-	Details: "It works from any node, and the volumes stay in use. It mends unreadable sectors, and overwrites a readable copy only with --repair " +
+	Details: "It works from any node, and the volumes stay in use. It mends unreadable sectors and copies that fail their checksums, and overwrites any other copy only with --repair " +
 		"or --keep. Ctrl-C stops it, and the same command goes on at that place.",
 	Options: []verb.Option{
-		{Name: "repair", Arg: getopt.None, Help: "Overwrite the copies that a majority of all disks outvotes, after saving them."},
+		{Name: "repair", Arg: getopt.None, Help: "Overwrite the copies that a majority of all disks or a checksum outvotes, after saving them."},
 		{Name: "keep", Arg: getopt.Required, Help: "Where the copies differ, take that of this NODE, and save the others. With --undo or --bring-back, bring back this node's copy."},
 		{Name: "yes", Arg: getopt.None, Help: "Do not ask, however many blocks differ."},
 		{Name: "restart", Arg: getopt.None, Help: "Begin at the start, and not where the last scrub was stopped."},

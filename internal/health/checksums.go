@@ -1,0 +1,82 @@
+package health
+
+import (
+	"fmt"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/prose"
+)
+
+// This file tells how far the stored checksums protect this node's disk. None of that is a finding: a block without a
+// checksum is served as any disk would serve it.
+
+// Checksums are the figures of a disk that keeps checksums.
+type Checksums struct {
+	// IsCounting says that the daemon is still reading what the disk has. The next three fields are too low until then.
+	IsCounting bool   `json:"counting,omitempty"`
+	KnownBytes uint64 `json:"known-bytes"` // The blocks that have a checksum.
+	// UnlearntBytes is how much may have data without a checksum, because of a crash, a resize or a new beginning.
+	UnlearntBytes uint64 `json:"unlearnt-bytes"`
+	// Share is KnownBytes out of the sum of both. Empty blocks need no checksum, so it is 1 for an empty volume.
+	Share      float64 `json:"share"`
+	Mismatches uint64  `json:"mismatches"` // How often a read has met a block that fails its checksum.
+	Mended     uint64  `json:"mended"`     // How many such blocks were written again from another copy.
+}
+
+// ChecksumsOf returns the figures of a volume's disk, or nil if it keeps no checksums.
+func ChecksumsOf(d *control.Device) *Checksums {
+	f := &d.Facts
+	if !f.HasSums {
+		return nil
+	}
+	known := min(f.SumsKnown, d.Stats.Size)
+	c := &Checksums{IsCounting: !f.SumsAreCounted, KnownBytes: known << 9, UnlearntBytes: min(f.SumsUnlearnt, d.Stats.Size-known) << 9,
+		Share: 1, Mismatches: f.Mismatches, Mended: f.MendedRot}
+	if c.UnlearntBytes > 0 {
+		c.Share = float64(c.KnownBytes) / float64(c.KnownBytes+c.UnlearntBytes)
+	}
+	return c
+}
+
+func (j *judge) checksums(v *volume) {
+	c := ChecksumsOf(v.Device)
+	text := "This node's disk of " + v.target()
+	switch {
+	case c == nil && (v.Info.DiskState < genl.Inconsistent || lacksFacts(j)):
+		return
+	case c == nil:
+		j.note("%s keeps no checksums, so only a scrub finds its rot. 'urbdadm checksums %s --add' adds them.", text, v.target())
+		return
+	case c.IsCounting:
+		text += " keeps checksums, which the daemon is counting."
+	case c.UnlearntBytes == 0:
+		text += fmt.Sprintf(" keeps checksums, and has lost none (100 %%). %s have one. The rest is empty, or was written in parts of 4 KiB since the last scrub.",
+			prose.Size(c.KnownBytes))
+	default:
+		text += fmt.Sprintf(" keeps checksums for %s of the blocks that may need one, and has yet to learn those of up to %s. %s",
+			prose.Share(c.KnownBytes, c.KnownBytes+c.UnlearntBytes), prose.Size(c.UnlearntBytes), j.howSumsAreLearnt(v))
+	}
+	if c.Mismatches+c.Mended > 0 {
+		text += fmt.Sprintf(" Reads that have met a block which fails its checksum: %d. Such blocks that were mended: %d.", c.Mismatches, c.Mended)
+	}
+	j.note("%s", text)
+}
+
+func (j *judge) howSumsAreLearnt(v *volume) string {
+	switch {
+	case v.copies() == 1:
+		return fmt.Sprintf("There is no other disk to compare them with. 'urbdadm scrub %s' takes the blocks as they are.", v.resource)
+	case !j.canScrub(v):
+		return "Beside kernel DRBD a block gets its checksum only when it is written or resynced."
+	case v.Info.DiskState != genl.UpToDate || len(v.goodPeers()) == 0:
+		return "The daemon does so when this disk and another one are UpToDate and connected."
+	}
+	return "The daemon is doing so, and gives way to applications."
+}
+
+// stepsForLostRot has a blank at its end.
+func (j *judge) stepsForLostRot(v *volume, offset uint64) string {
+	return fmt.Sprintf("'urbdadm checksums %s --copy-out %d --to FOLDER' gives you its bytes as they are, and 'urbdadm checksums %[1]s --accept %[2]d' "+
+		"has the copy of one node served again. ", v.target(), offset)
+}

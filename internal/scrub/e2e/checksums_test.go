@@ -1,0 +1,80 @@
+package e2e
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/urbd/urbd/internal/health"
+	"github.com/urbd/urbd/scripts/lab"
+	"github.com/urbd/urbd/scripts/test/native"
+)
+
+// awaitChecksums waits until health has counted the checksums of a node's disk, and they meet a condition.
+func awaitChecksums(t *testing.T, n *native.Node, what string, meets func(*health.Checksums) bool) (report health.Report) {
+	t.Helper()
+	lab.Eventually(t, patience, n.Name+": "+what, func() error {
+		var answer health.NodeReport
+		out, err := n.Exec(patience, "", "urbdadm", "health", "--json", r0)
+		if err == nil {
+			err = json.Unmarshal([]byte(out.Stdout), &answer)
+		}
+		if err != nil || len(answer.Resources) != 1 || len(answer.Resources[0].Volumes) != 1 {
+			return fmt.Errorf("health says %s (%v)", out.Stdout, err)
+		}
+		report = answer.Resources[0]
+		if c := report.Volumes[0].Checksums; c == nil || c.IsCounting || !meets(c) {
+			return fmt.Errorf("health says %+v\n%s", c, n.Daemon().Log())
+		}
+		return nil
+	})
+	return report
+}
+
+func covers(bytes uint64) func(*health.Checksums) bool {
+	return func(c *health.Checksums) bool { return c.KnownBytes == bytes && c.Share == 1 }
+}
+
+func TestTwoDisksWithChecksums(t *testing.T) {
+	c := native.New(t, native.Options{DiskMB: 24, Checksums: true, NoTimeouts: true})
+	alpha, beta := c.Nodes[0], c.Nodes[1]
+	awaitChecksums(t, alpha, "an empty volume lacks nothing", covers(0))
+	volume := fill(t, c, 12)
+
+	// More blocks rot on beta than a disk may have bad sectors. One block of alpha has lost its checksum by a partial write.
+	const run = 270
+	put(t, alpha.Disk(0), rotten(1), 8*block)
+	put(t, beta.Disk(0), bytes.Repeat(rotten(2), run), 5*mib)
+	if err := volume.Do(native.Write, native.FUA, 9*mib, pattern(9*mib, 512)); err != nil {
+		t.Fatal(err)
+	}
+	scrub(t, beta, r0, 0, "All copies are equal", "that failed a checksum on alpha and beta", "On alpha and beta, 100 % of the blocks", "filled checksums in")
+	diskHas(t, 0, pattern(0, 12*mib), alpha, beta)
+	scrub(t, alpha, "r0 --list-saved -v", 0, "The mends of rotten blocks", "at offset 32768 of volume 0, from alpha", "at offset 5242880 of volume 0, from beta")
+	awaitChecksums(t, beta, "its blocks count as mended", func(c *health.Checksums) bool { return c.Mended > 256 && covers(12*mib)(c) })
+	if log := beta.Daemon().Log(); strings.Contains(log, "to=Failed") {
+		t.Errorf("beta has given its disk up:\n%s", log)
+	}
+
+	// A crash costs beta its checksums. It learns them again, but not that of a block which has rotted meanwhile.
+	if err := volume.Do(native.Write, native.FUA, 0, pattern(0, block)); err != nil { // So the region is open.
+		t.Fatal(err)
+	}
+	beta.Kill()
+	put(t, beta.Disk(0), rotten(3), 7*mib)
+	beta.Boot()
+	beta.Run("urbdadm", "adjust", r0)
+	awaitChecksums(t, beta, "all others are learnt", covers(12*mib-block))
+	scrub(t, beta, r0, 1, "offset 7340032 of volume 0: the copy of beta has no checksum, and differs from one that fits", "'urbdadm scrub r0 --repair'")
+	scrub(t, beta, "r0 --repair", 0, "repaired: 1 block")
+	diskHas(t, 0, pattern(0, 12*mib), alpha, beta)
+
+	// Both copies rot.
+	put(t, alpha.Disk(0), rotten(4), 2*mib)
+	put(t, beta.Disk(0), rotten(5), 2*mib)
+	scrub(t, alpha, r0, 1, "it fails its checksum on alpha and beta; no disk has a good copy", "--copy-out 2097152")
+	scrub(t, alpha, "r0 --give-up 2097152", 0, "is given up")
+	diskHas(t, 2*mib, make([]byte, block), alpha, beta)
+}

@@ -1,0 +1,157 @@
+package scrub
+
+import (
+	"context"
+	"reflect"
+	"sync"
+	"time"
+
+	"github.com/urbd/urbd/internal/scrub/mend"
+	"github.com/urbd/urbd/internal/scrub/scrubbed"
+)
+
+// This file mends the blocks that need no administrator, whoever has met them, and saves and counts the rotten ones.
+
+// mends is what a keeper knows of such mends.
+type mends struct {
+	asideTurn chan struct{} // It has an element while MendAside runs.
+	saveTurn  chan struct{} // Its holder owns the next three fields.
+	file      scrubbed.File
+	dir       string
+	last      scrubbed.Block // A scrub and MendAside often meet at one block, which is saved only once.
+
+	mu         sync.Mutex
+	aside      tally             // What MendAside has mended since the job's last report.
+	ownRot     map[uint32]uint64 // By volume, how many rotten blocks of our disk were mended.
+	cannotSave bool              // The last rotten copy could not be saved, and the log says so.
+}
+
+func newMends() mends {
+	return mends{asideTurn: make(chan struct{}, 1), saveTurn: make(chan struct{}, 1), ownRot: map[uint32]uint64{}}
+}
+
+// tally counts mended blocks.
+type tally struct {
+	blocks, rotten uint64
+	rottenOn       uint32
+}
+
+func (t *tally) add(b mend.Block) {
+	t.blocks++
+	if nodes := b.Rotten(); len(nodes) > 0 {
+		t.rotten++
+		t.rottenOn |= nodeSet(nodes...)
+	}
+}
+
+func (m *mends) takeAside() (t tally) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	t, m.aside = m.aside, tally{}
+	return t
+}
+
+func (m *mends) countOwnRot(volume uint32) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.ownRot[volume]++
+}
+
+func take(ctx context.Context, turn chan struct{}) error {
+	select {
+	case turn <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// MendAside mends an unreadable or rotten block outside of a scrub. The daemon does so as soon as a read has met the block, so
+// it is often quicker than the scrub whose read that was. The scrub counts the block all the same.
+func (k *Keeper) MendAside(ctx context.Context, volume uint32, b mend.Block) (mend.Outcome, error) {
+	if err := take(ctx, k.mends.asideTurn); err != nil {
+		return mend.Left, err
+	}
+	defer func() { <-k.mends.asideTurn }()
+	outcome, err := k.mend(ctx, volume, k.res.Copies(volume), b, mend.Policy{})
+	if outcome == mend.Mended {
+		k.mends.mu.Lock()
+		k.mends.aside.add(b)
+		k.mends.mu.Unlock()
+	}
+	return outcome, err
+}
+
+// awaitMendAside returns when a mend that is under way has been counted.
+func (k *Keeper) awaitMendAside(ctx context.Context) error {
+	err := take(ctx, k.mends.asideTurn)
+	if err == nil {
+		<-k.mends.asideTurn
+	}
+	return err
+}
+
+// mend mends a block. Rotten copies are saved apart from those of a repair, so that its undo does not bring rot back.
+func (k *Keeper) mend(ctx context.Context, volume uint32, copies mend.Volume, b mend.Block, p mend.Policy) (mend.Outcome, error) {
+	if !b.Differs() {
+		p.Save = func(c mend.Change) error { return k.saveRotten(ctx, scrubbed.Block{Volume: volume, Change: c}) }
+	}
+	outcome, err := copies.Mend(ctx, b, p)
+	if outcome != mend.Mended {
+		return outcome, err
+	}
+	for _, node := range b.Rotten() {
+		if node == k.lastView().Self {
+			k.mends.countOwnRot(volume)
+		} else if err := k.res.Send(ctx, node, Note{MendedRot: &volume}); err != nil {
+			k.log.Debug().Err(err).Msg("a peer was not told that its block is mended")
+		}
+	}
+	return outcome, nil
+}
+
+func (k *Keeper) lastView() View {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.view
+}
+
+// saveRotten appends to the file of the day.
+func (k *Keeper) saveRotten(ctx context.Context, b scrubbed.Block) error {
+	m, view := &k.mends, k.lastView()
+	if view.Dir == "" {
+		return nil // The daemon stores nothing, and the block is worth more than a copy that is known to be wrong.
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*filePatience)
+	defer cancel()
+	err := take(ctx, m.saveTurn)
+	if err == nil {
+		_, err = aside(ctx, func() (any, error) {
+			defer func() { <-m.saveTurn }()
+			if id := scrubbed.IDOfDay(time.Now()); m.file.Scrub != id || m.dir != view.Dir {
+				m.file, m.dir = scrubbed.NewFile(view.Dir, id, view.Self), view.Dir
+			} else if reflect.DeepEqual(b, m.last) {
+				return nil, nil
+			}
+			err := m.file.Append(b)
+			if m.last = b; err != nil {
+				m.file = scrubbed.File{}
+			}
+			return nil, err
+		})
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if err != nil && !m.cannotSave && ctx.Err() == nil {
+		k.log.Error().Err(err).Msg("a block that fails its checksum is not mended, because it cannot be saved first")
+	}
+	m.cannotSave = err != nil
+	return err
+}
+
+// MendedRot returns how many rotten blocks of our disk of a volume were mended since the resource came up.
+func (k *Keeper) MendedRot(volume uint32) uint64 {
+	k.mends.mu.Lock()
+	defer k.mends.mu.Unlock()
+	return k.mends.ownRot[volume]
+}

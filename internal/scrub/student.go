@@ -1,0 +1,275 @@
+package scrub
+
+import (
+	"context"
+	"errors"
+	"math/bits"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/urbd/urbd/internal/pause"
+	"github.com/urbd/urbd/replication/checksum"
+)
+
+// This file has a disk learn the checksums that it has lost by a crash, or has never had. The disk itself marks the regions
+// that lack some, so nothing is stored here, and the work goes on after any restart. lesson.go compares the copies.
+
+const (
+	// surveyRest says how much longer than the read of a region's index a survey rests after it.
+	surveyRest = 4
+	// firstLessonAfter leaves the disks to a fail-over, and to the services that start after it.
+	firstLessonAfter   = 3 * time.Second
+	longestLessonPause = 10 * time.Minute
+	askAgainAfter      = 5 * time.Second
+)
+
+// Sums says that our disk of a volume stores checksums. Without Bytes it does not.
+type Sums struct {
+	Life  uint64 // It is another number whenever the disk begins anew with them.
+	Bytes uint64 // The size of the data that can have them.
+}
+
+// learning is what a keeper has for the learning of checksums.
+type learning struct {
+	turn  Turn
+	pacer *pacer
+	tasks sync.WaitGroup
+
+	// Keeper.mu guards these.
+	students map[uint32]*student // By volume.
+	lessons  map[pupil]*lesson   // What peers have asked for.
+	changed  chan struct{}       // It is closed when the keeper has a new view or record. It is nil while nobody waits.
+}
+
+// student surveys one disk, and then has its lacking regions learnt one after the other.
+type student struct {
+	k      *Keeper
+	volume uint32
+	sums   Sums
+	begun  int64
+	cancel context.CancelFunc
+	ends   chan Lesson // The answers of the node that teaches.
+
+	// Keeper.mu guards these.
+	lacking    []uint64 // The offsets of the regions that are left.
+	isSurveyed bool
+}
+
+// steerLearning gives each disk with checksums its student, and begins the lessons that peers have asked for.
+func (k *Keeper) steerLearning(ctx context.Context, view *View) {
+	l := &k.learning
+	l.pacer.takeRates(view)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for number, s := range l.students {
+		if v, _ := view.volume(number); v.Sums != s.sums {
+			s.cancel()
+			delete(l.students, number)
+		}
+	}
+	for _, v := range view.Volumes {
+		if v.Sums.Bytes > 0 && l.students[v.Number] == nil {
+			ctx, cancel := context.WithCancel(ctx)
+			s := &student{k: k, volume: v.Number, sums: v.Sums, begun: time.Now().Unix(), cancel: cancel, ends: make(chan Lesson, 1)}
+			l.students[v.Number] = s
+			l.tasks.Go(func() { s.run(ctx) })
+		}
+	}
+	k.beginLessons(ctx)
+	if l.changed != nil {
+		close(l.changed)
+		l.changed = nil
+	}
+}
+
+// Unlearnt returns the size of the regions of a volume in which our disk is known to lack checksums, and whether
+// all regions have been surveyed.
+func (k *Keeper) Unlearnt(volume uint32) (bytes uint64, isSurveyed bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	v, _ := k.view.volume(volume)
+	if s := k.learning.students[volume]; s != nil {
+		isSurveyed = s.isSurveyed
+		for _, at := range s.lacking {
+			bytes += min(v.Bytes-min(at, v.Bytes), checksum.RegionBytes)
+		}
+	}
+	return bytes, isSurveyed
+}
+
+func (s *student) run(ctx context.Context) {
+	regions, err := s.survey(ctx)
+	if err == nil && len(regions) > 0 {
+		if err = pause.For(ctx, firstLessonAfter); err == nil {
+			err = s.learnAll(ctx, regions)
+		}
+	}
+	if err != nil && ctx.Err() == nil { // The disk has gone, or has stopped its checksums.
+		s.k.log.Debug().Err(err).Uint32("volume", s.volume).Msg("the learning of checksums has ended early")
+	}
+}
+
+// survey returns the regions that lack checksums. It also completes the disk's count of those that it knows.
+func (s *student) survey(ctx context.Context) (lacking []uint64, _ error) {
+	var owed time.Duration
+	for at := uint64(0); at < s.sums.Bytes; at += checksum.RegionBytes {
+		begun := time.Now()
+		lacks, err := s.k.res.AskSums(ctx, s.volume, checksum.Survey, at)
+		if err != nil {
+			return nil, err
+		}
+		if lacks {
+			lacking = append(lacking, at)
+		}
+		if owed += surveyRest * min(time.Since(begun), time.Second); owed >= firstPause {
+			if err := pause.For(ctx, owed); err != nil {
+				return nil, err
+			}
+			owed = 0
+		}
+	}
+	s.setLacking(lacking)
+	return lacking, nil
+}
+
+func (s *student) setLacking(regions []uint64) {
+	s.k.mu.Lock()
+	defer s.k.mu.Unlock()
+	s.lacking, s.isSurveyed = regions, true
+}
+
+func (s *student) learnAll(ctx context.Context, regions []uint64) error {
+	c, err := s.awaitChance(ctx)
+	if regions = slices.DeleteFunc(slices.Clone(regions), func(at uint64) bool { return at >= c.bytes }); err != nil || len(regions) == 0 {
+		return err // A disk may be larger than its volume.
+	}
+	s.k.log.Info().Uint32("volume", s.volume).Int("regions", len(regions)).Msg("checksums are being learnt")
+	for i, region := range regions {
+		for at := region; at < region+checksum.RegionBytes; at += lessonBytes {
+			if err := s.learn(ctx, at); err != nil {
+				return err
+			}
+		}
+		if _, err := s.k.res.AskSums(ctx, s.volume, checksum.Learnt, region); err != nil {
+			return err
+		}
+		s.setLacking(regions[i+1:])
+	}
+	s.k.log.Info().Uint32("volume", s.volume).Msg("checksums are learnt")
+	return nil
+}
+
+// learn returns when the lesson at an offset has been given, or is not needed any more.
+func (s *student) learn(ctx context.Context, at uint64) error {
+	for delay := time.Second; ; delay = min(2*delay, longestLessonPause) {
+		c, err := s.awaitChance(ctx)
+		if err != nil || c.isScrubbed || at >= c.bytes {
+			return err
+		}
+		l := Lesson{Volume: s.volume, Offset: at}
+		if c.teacher == c.self {
+			err = s.k.teach(ctx, l, c.self)
+		} else {
+			err = s.ask(ctx, l, c)
+		}
+		if err == nil {
+			return nil
+		}
+		s.k.log.Debug().Err(err).Uint32("volume", s.volume).Uint64("offset", at).Msg("checksums are not learnt yet")
+		if err := s.await(ctx, delay, nil, c); err != nil && ctx.Err() != nil {
+			return err
+		}
+	}
+}
+
+// chance says whether a lesson is possible now, and from whom.
+type chance struct {
+	isOpen        bool
+	isScrubbed    bool // A whole scrub has taught the disk what a lesson could.
+	self, teacher uint8
+	good          uint32
+	bytes         uint64
+}
+
+// chance returns the present chance, and a channel that is closed when that may have changed.
+//
+// A lesson needs a second good disk, because what a single disk reads may be rot. The only Primary teaches if it knows how:
+// it sees no write in flight, it can mend, and it knows what applications suffer.
+func (s *student) chance() (chance, <-chan struct{}) {
+	k := s.k
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	view := &k.view
+	v, _ := view.volume(s.volume)
+	self := nodeSet(view.Self)
+	c := chance{self: view.Self, teacher: view.Self, good: v.Good, bytes: v.Bytes}
+	if primary, ok := view.onlyPrimary(); ok && view.Teachers&nodeSet(primary) != 0 {
+		c.teacher = primary
+	}
+	last := k.known.Complete
+	c.isScrubbed = last != nil && last.Begun >= s.begun && (last.Checksums.Nodes&self != 0 || v.Disks == self)
+	isScrubbing := k.known.Latest.IsActive() && view.checkDisks() == nil && view.reaches(view.runner(k.known.Latest))
+	canCompare := v.Good&self != 0 && bits.OnesCount32(v.Good) > 1 && v.Good&^self&^view.Able == 0
+	c.isOpen = v.Bytes > 0 && (c.isScrubbed || canCompare && !isScrubbing)
+	if k.learning.changed == nil {
+		k.learning.changed = make(chan struct{})
+	}
+	return c, k.learning.changed
+}
+
+func (s *student) awaitChance(ctx context.Context) (chance, error) {
+	for ctx.Err() == nil {
+		c, changed := s.chance()
+		if c.isOpen {
+			return c, nil
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
+	return chance{}, ctx.Err()
+}
+
+var (
+	errOtherChance = errors.New("a role or a disk has changed")
+	errNoAnswer    = errors.New("the Primary has not answered")
+	errNotTaught   = errors.New("the Primary could not compare the copies")
+)
+
+// await waits for some time, or for the end of a lesson if one is given, but only while the chance stays the same.
+func (s *student) await(ctx context.Context, patience time.Duration, l *Lesson, c chance) error {
+	for late := time.After(patience); ; {
+		now, changed := s.chance()
+		if now != c {
+			return errOtherChance
+		}
+		select {
+		case end := <-s.ends:
+			if l == nil || end.Offset != l.Offset {
+				continue
+			} else if end.End != lessonIsGiven {
+				return errNotTaught
+			}
+			return nil
+		case <-changed:
+		case <-late:
+			return errNoAnswer
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// ask has a peer give a lesson. The question is repeated, because a note may be lost.
+func (s *student) ask(ctx context.Context, l Lesson, c chance) error {
+	for {
+		if err := s.k.res.Send(ctx, c.teacher, Note{Lesson: &l}); err != nil {
+			return err
+		}
+		if err := s.await(ctx, askAgainAfter, &l, c); !errors.Is(err, errNoAnswer) {
+			return err
+		}
+	}
+}

@@ -1,0 +1,66 @@
+package verbs
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/prose"
+)
+
+// This file has the lines of a scrub's report that tell of stored checksums.
+
+func (c *scrubCall) printMended(s *control.Scrub) {
+	rotten := min(s.Checksums.Mended, s.Mended)
+	if s.Mended > rotten {
+		c.detail("mended", "%s that a disk could not read", blocksOf(s.Mended-rotten))
+	}
+	if rotten > 0 {
+		c.detail("mended", "%s that failed a checksum on %s. The Primary has saved the wrong copies.", blocksOf(rotten), c.names(s.Checksums.MendedOn))
+	}
+}
+
+func (c *scrubCall) faultOfRot(b control.ScrubBlocks) string {
+	fault := "it fails its checksum on " + c.names(b.Rotten)
+	if others := b.Unreadable &^ b.Rotten; others != 0 {
+		fault += ", and " + c.names(others) + " cannot read it"
+	}
+	if b.IsLost {
+		fault += "; no disk has a good copy"
+	}
+	return fault
+}
+
+func (c *scrubCall) stepToRottenBytes(p control.ScrubPlace) string {
+	return fmt.Sprintf("'urbdadm checksums %s/%d --copy-out %d --to FOLDER' gives you the bytes of such a block as they are.", c.res.Name, p.Volume, p.Offset)
+}
+
+// printChecksums says which share of the blocks a finished scrub has left protected. An empty block needs no checksum.
+func (c *scrubCall) printChecksums(s *control.Scrub) {
+	sums := s.Checksums
+	if sums.Nodes == 0 || s.State != control.ScrubFinished {
+		return
+	}
+	open := min(sums.Lacking+s.Left*4096, s.Total)
+	text := fmt.Sprintf("On %s, %s of the blocks have a checksum or are empty.", c.names(sums.Nodes), prose.Share(s.Total-open, s.Total))
+	if sums.Learnt > 0 {
+		text += fmt.Sprintf(" The scrub has filled checksums in for %s.", prose.Bytes(sums.Learnt))
+	}
+	if without := c.nodesWithDisks() &^ sums.Nodes; without != 0 {
+		text += fmt.Sprintf(" There are none on %s.", c.names(without))
+	}
+	c.detail("checked", "%s", text)
+}
+
+func (c *scrubCall) nodesWithDisks() (nodes uint32) {
+	if slices.ContainsFunc(c.res.Devices, func(d control.Device) bool { return d.Info.DiskState == genl.UpToDate }) {
+		nodes = 1 << c.res.Opts.NodeID
+	}
+	for _, k := range c.res.Connections {
+		if slices.ContainsFunc(k.PeerDevices, func(p control.PeerDevice) bool { return p.Info.DiskState == genl.UpToDate }) {
+			nodes |= 1 << k.PeerNodeID
+		}
+	}
+	return nodes
+}
