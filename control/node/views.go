@@ -19,7 +19,8 @@ import (
 // This file opens frozen views, and hands the noted changes of each disk to the next daemon.
 
 func (n *Node) serveViews() {
-	l, err := views.Listen(n.cfg.RunDir, views.Daemon{Open: n.openView, Mend: n.mendForView})
+	l, err := views.Listen(n.cfg.RunDir, views.Daemon{Open: n.openView, Mend: n.mendForView,
+		Find: forBlock(n, (*resource).findBlock), CopiesOf: forBlock(n, (*resource).copiesOfBlock), Accept: forBlock(n, (*resource).acceptBlock)})
 	if err != nil {
 		n.cfg.Log.Warn().Err(err).Msg("views and backups will not work")
 		return
@@ -80,6 +81,9 @@ func (n *Node) openView(request protocol.Request) (*views.Opened, error) {
 		go o.Close() // It may wait for a disk that hangs.
 		return nil, err
 	}
+	o.Rotten = func(p protocol.Place) { // The write may leave rotten blocks of the same grain.
+		r.haveMended(volumeRange{p.Volume, uint64(p.Offset), uint32(p.Length)})
+	}
 	o.Ended = func(why error) {
 		if why != nil { // The owner reports it, and the volume has not suffered, so it is no warning.
 			r.log.Info().AnErr("why", why).Msg("a view has failed")
@@ -131,7 +135,7 @@ func (r *resource) describeView(o *views.Opened) error {
 		o.Disks = append(o.Disks, file)
 		o.Answer.HasQuorum = o.Answer.HasQuorum && !d.NoQuorum
 		o.Answer.Volumes = append(o.Answer.Volumes, protocol.Volume{Number: d.Vol, Size: int64(d.Size.Bytes()),
-			HasChanges: o.Changes[i] != nil, Current: d.CurrentUUID, Disk: stamp, Ancestors: facts.Ancestors})
+			HasChanges: o.Changes[i] != nil, HasSums: o.View.Volumes[i].HasSums, Current: d.CurrentUUID, Disk: stamp, Ancestors: facts.Ancestors})
 	}
 	select {
 	case <-o.View.Settled():

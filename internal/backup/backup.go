@@ -92,7 +92,8 @@ type Result struct {
 	Damaged  []string // These states of the folder are damaged.
 }
 
-// mostMends is how often a backup begins again because a bad sector that it has met was mended, or because of errOvertaken.
+// mostMends is how often a backup begins again because a bad sector that it has met was mended, or because of errOvertaken or
+// view.ErrOverwritten.
 const mostMends = 8
 
 // errOvertaken says that the first pass of a backup cannot be built on.
@@ -107,11 +108,11 @@ func (m metDamage) Unwrap() error { return m.error }
 func Run(ctx context.Context, o Options) (Result, error) {
 	for mends, mayHeal := 0, true; ; mends++ {
 		r, err := o.runOnce(ctx)
-		switch {
+		switch mayRepeat := errors.Is(err, view.ErrMended) || errors.Is(err, view.ErrOverwritten); {
 		case errors.As(err, new(metDamage)) && mayHeal && ctx.Err() == nil:
 			mayHeal = false
-		case (errors.Is(err, view.ErrMended) || errors.Is(err, errOvertaken)) && mends < mostMends && ctx.Err() == nil:
-		case errors.Is(err, view.ErrMended), errors.Is(err, view.ErrUnreadable):
+		case (mayRepeat || errors.Is(err, errOvertaken)) && mends < mostMends && ctx.Err() == nil:
+		case mayRepeat, errors.Is(err, view.ErrUnreadable), errors.Is(err, view.ErrRotten):
 			return r, fmt.Errorf("%w: %w", ErrNotFit, err)
 		default:
 			return r, err

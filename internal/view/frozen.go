@@ -2,6 +2,7 @@ package view
 
 import (
 	"bufio"
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -29,7 +30,7 @@ type frozen struct {
 
 	sendMu  sync.Mutex // It keeps the frames in the order of waiting.
 	waitMu  sync.Mutex
-	waiting []chan struct{} // There is one for each Sync without an answer.
+	waiting []chan protocol.Sums // There is one for each Sync or Check without an answer.
 }
 
 func (f *frozen) Info() Info { return f.info }
@@ -104,16 +105,18 @@ func (f *frozen) take(in *bufio.Reader, buf []byte) error {
 			return errDaemonGone
 		}
 	}
-	switch s := f.volumes[frame.Volume].scratch; frame.Kind {
+	switch v := f.volumes[frame.Volume]; frame.Kind {
+	case protocol.OldSums:
+		return v.rot.note(frame.Offset, data)
 	case protocol.Old:
-		return s.keep(frame.Offset, data)
+		return v.scratch.keep(frame.Offset, data)
 	case protocol.OldZeroes:
-		s.keepZeroes(frame.Offset, int64(frame.Length))
+		v.scratch.keepZeroes(frame.Offset, int64(frame.Length))
 	case protocol.Synced:
 		f.courtesy.noteBusy(time.Duration(frame.Offset))
 		f.waitMu.Lock()
 		defer f.waitMu.Unlock()
-		close(f.waiting[0])
+		f.waiting[0] <- bytes.Clone(data)
 		f.waiting = f.waiting[1:]
 	default:
 		return errors.New(string(data))
@@ -121,19 +124,24 @@ func (f *frozen) take(in *bufio.Reader, buf []byte) error {
 	return nil
 }
 
-// sync returns when the scratch file has every block that was overwritten before the call.
-func (f *frozen) sync() error {
-	answered := make(chan struct{})
+// sync returns when the scratch file has every block that was overwritten before the call. It also returns the checksums
+// of those blocks of a range that have not been written since the instant. The range begins at a block.
+func (v *volume) sync(offset, length int64) (protocol.Sums, error) {
+	f, question := v.view, protocol.Frame{Kind: protocol.Sync}
+	if length -= length % blockSize; v.hasSums && length > 0 {
+		question = protocol.Frame{Kind: protocol.Check, Volume: v.index, Offset: offset, Length: uint32(length)}
+	}
+	answered := make(chan protocol.Sums, 1)
 	f.sendMu.Lock()
 	f.waitMu.Lock()
 	f.waiting = append(f.waiting, answered)
 	f.waitMu.Unlock()
-	_ = protocol.Frame{Kind: protocol.Sync}.Write(f.conn) // If the connection has ended, receive finds out why.
+	_ = question.Write(f.conn) // If the connection has ended, receive finds out why.
 	f.sendMu.Unlock()
 	select {
-	case <-answered:
-		return nil
+	case sums := <-answered:
+		return sums, nil
 	case <-f.broken:
-		return f.err
+		return nil, f.err
 	}
 }

@@ -71,30 +71,40 @@ func dial() (*net.UnixConn, error) {
 
 // tell tells the daemon of a place that its disk has not read, and waits until that is mended.
 func tell(resource string, at protocol.Place, patience time.Duration) error {
+	answer, err := ask(protocol.Request{Resource: resource, Unreadable: &at}, patience)
+	if err == nil && !answer.IsMended { // A daemon of 0.4 answers with a view.
+		err = errors.New("'urbdadm scrub " + resource + "' mends it")
+	}
+	return err
+}
+
+// ask sends a request that is for no view. A refusal is an error.
+func ask(request protocol.Request, patience time.Duration) (answer protocol.Answer, _ error) {
 	conn, err := dial()
 	if err != nil {
-		return err
+		return answer, err
 	}
 	defer conn.Close()
 	_ = conn.SetDeadline(time.Now().Add(patience)) // It fails only on a closed connection.
-	if err := protocol.Send(conn, protocol.Request{Version: protocol.Version, Resource: resource, Unreadable: &at}); err != nil {
-		return err
+	request.Version = protocol.Version
+	if err := protocol.Send(conn, request); err != nil {
+		return answer, err
 	}
 	in := bufio.NewReaderSize(conn, protocol.MaxMessage)
-	var answer protocol.Answer
 	if _, err = in.ReadSlice(protocol.NoMoreDisks); err == nil {
 		err = protocol.Receive(in, &answer)
 	}
-	if err == nil && !answer.IsMended { // A daemon of 0.4 answers with a view.
-		err = errors.New(cmp.Or(answer.Refusal, "'urbdadm scrub "+resource+"' mends it"))
+	if err == nil && answer.Refusal != "" {
+		err = errors.New(answer.Refusal)
 	}
-	return err
+	return answer, err
 }
 
 // greet sends the request, and takes all of the answer.
 func (f *frozen) greet(o Options, room *room) (*bufio.Reader, error) {
 	_ = f.conn.SetDeadline(time.Now().Add(answerPatience)) // It fails only on a closed connection.
-	err := protocol.Send(f.conn, protocol.Request{Version: protocol.Version, Resource: o.Resource, Follower: o.Follower, Since: o.Since, Once: o.Once, Force: o.Force})
+	err := protocol.Send(f.conn, protocol.Request{Version: protocol.Version, Resource: o.Resource, Follower: o.Follower, Since: o.Since,
+		Once: o.Once, Force: o.Force, ChecksSums: true})
 	if err == nil {
 		err = f.takeDisks()
 	}
@@ -117,7 +127,7 @@ func (f *frozen) greet(o Options, room *room) (*bufio.Reader, error) {
 	}
 	for i, said := range answer.Volumes {
 		v := f.volumes[i]
-		v.number, v.size, v.lineage = said.Number, said.Size, lineageOf(said)
+		v.number, v.size, v.lineage, v.hasSums = said.Number, said.Size, lineageOf(said), said.HasSums
 		v.scratch = &scratch{room: room, kept: grains.New(said.Size)}
 		if said.HasChanges {
 			if v.changes, err = grains.Read(in, said.Size); err != nil {

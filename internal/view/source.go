@@ -19,7 +19,7 @@ type Source interface {
 	Thaw()
 
 	// Gather reads some ranges of the volume with a number, which are in ascending order, into p one behind the other. On a
-	// disk that has to seek, neighbours share a request.
+	// disk that has to seek, neighbours share a request. The ranges are whole blocks, except at the volume's end.
 	Gather(volume int, p []byte, ranges []Range) error
 }
 
@@ -69,14 +69,11 @@ func (v *volume) gather(p []byte, ranges []Range) error {
 	}
 	buffer := sharedBuffers.Get().(*[]byte)
 	whole := (*buffer)[:ranges[len(ranges)-1].End()-first]
-	if err := v.readUnchecked(whole, first); err != nil {
+	if err := v.read(whole, first, ranges); err != nil {
 		return err // A disk that hangs may still write to the buffer, so it is not used again.
 	}
 	defer sharedBuffers.Put(buffer)
 	for _, r := range ranges {
-		if err := v.checkKept(r.Offset, r.End()); err != nil {
-			return err
-		}
 		p = p[copy(p, whole[r.Offset-first:][:r.Length]):]
 	}
 	return nil

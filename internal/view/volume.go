@@ -25,6 +25,8 @@ type volume struct {
 	scratch  *scratch
 	changes  *grains.Set // It is nil if the changes are not known.
 	released atomic.Int64
+	hasSums  bool
+	rot      keptRot
 }
 
 func (v *volume) Number() int      { return v.number }
@@ -39,10 +41,7 @@ func (v *volume) ReadAt(p []byte, offset int64) (int, error) {
 	if p = p[:min(int64(wanted), v.size-offset)]; len(p) == 0 {
 		return 0, nil
 	}
-	if err := v.readUnchecked(p, offset); err != nil {
-		return 0, err
-	}
-	if err := v.checkKept(offset, offset+int64(len(p))); err != nil {
+	if err := v.readBlocks(p, offset); err != nil {
 		return 0, err
 	}
 	if len(p) < wanted {
@@ -51,23 +50,59 @@ func (v *volume) ReadAt(p []byte, offset int64) (int, error) {
 	return len(p), nil
 }
 
-// readUnchecked makes the three steps of a read. What it returns is of the instant only where checkKept says so.
-func (v *volume) readUnchecked(p []byte, offset int64) (err error) {
+// readBlocks reads the whole blocks that a range touches, because only those can be held against their checksums.
+func (v *volume) readBlocks(p []byte, offset int64) error {
+	wanted := Range{offset, int64(len(p))}
+	first, end := offset-offset%blockSize, min(blockEnd(wanted.End()), v.size)
+	switch {
+	case v.hasSums && wanted.Length > protocol.MaxChecked/2:
+		half := len(p) / 2 &^ (blockSize - 1)
+		if err := v.readBlocks(p[:half], offset); err != nil {
+			return err
+		}
+		return v.readBlocks(p[half:], offset+int64(half))
+	case !v.hasSums || first == offset && end == wanted.End():
+		return v.read(p, offset, []Range{wanted})
+	}
+	whole := Buffer(int(end - first))
+	err := v.read(whole, first, []Range{wanted})
+	if err == nil {
+		copy(p, whole[offset-first:])
+	}
+	return err
+}
+
+// read fills p from offset on. Afterwards it has the data of the instant in the ranges that are wanted.
+func (v *volume) read(p []byte, offset int64, wanted []Range) error {
+	sums, err := v.readUnchecked(p, offset)
+	for _, r := range wanted {
+		if err == nil && v.hasSums {
+			err = v.replaceRotten(p, offset, sums, r)
+		}
+		if err == nil {
+			err = v.checkKept(r.Offset, r.End())
+		}
+	}
+	return err
+}
+
+// readUnchecked makes the three steps of a read, and returns the checksums that the second has brought.
+func (v *volume) readUnchecked(p []byte, offset int64) (sums protocol.Sums, err error) {
 	if read := func() error { return v.readDisk(p, offset) }; v.view.readsOnce {
 		err = v.view.courtesy.read(offset, v.view.broken, read)
 	} else {
 		err = read()
 	}
 	if err == nil {
-		err = v.view.sync()
+		sums, err = v.sync(offset, int64(len(p)))
 	}
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if err := v.scratch.overlay(p, offset); err != nil {
-		return v.view.fail(err)
+		return nil, v.view.fail(err)
 	}
-	return nil
+	return sums, nil
 }
 
 // checkKept refuses a range whose old blocks the caller has done without. It comes after the read, because another
@@ -102,11 +137,20 @@ func (v *volume) Extent(offset, limit int64) (length int64, isHole bool, err err
 		}
 		return end - offset, false, v.view.Err()
 	}
-	if err := v.view.sync(); err != nil {
+	first := offset - offset%blockSize
+	if end = min(end, data); v.hasSums {
+		end = min(end, first+protocol.MaxChecked)
+	}
+	sums, err := v.sync(first, min(blockEnd(end), v.size)-first)
+	if err != nil {
 		return 0, false, err
 	}
-	isKept, until := v.scratch.run(offset, min(end, data))
-	return until - offset, !isKept && v.checkKept(offset, until) == nil, nil
+	hasData, count := runOfData(sums)
+	if count > 0 {
+		end = min(end, first+count*blockSize)
+	}
+	isKept, until := v.scratch.run(offset, end)
+	return until - offset, !hasData && !isKept && v.checkKept(offset, until) == nil, nil
 }
 
 func (v *volume) Changes() (ranges iter.Seq[Range], isKnown bool) {

@@ -144,6 +144,8 @@ func (g *Guard) conclude(o *op) Result {
 		if o.errno == 0 && g.knowsAny(o) {
 			return Result{Errno: ErrnoNoHole}
 		}
+	case Probe:
+		return Result{HasAny: g.knowsAny(o)}
 	case Lookup:
 		g.lookUp(o)
 	case Survey:

@@ -29,6 +29,7 @@ const (
 	Forget // The sums of the blocks become unknown.
 	Survey // The result says whether the region at Off has lost sums. A survey of all regions in order completes Stats.Known.
 	Learnt // The region at Off no longer counts as one that has lost sums.
+	Probe  // The result says whether any block has a sum. It reads only the pages that the range covers in part.
 )
 
 func (k Kind) reads() bool { return k <= Learn }
@@ -60,8 +61,9 @@ type Request struct {
 
 // Result is the end of a request.
 type Result struct {
-	Errno int32
-	Lacks bool // For Examine and Survey.
+	Errno  int32
+	Lacks  bool // For Examine and Survey.
+	HasAny bool // For Probe.
 }
 
 // These are the errnos that a Guard makes itself. They are those of Linux.

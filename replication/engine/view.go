@@ -48,12 +48,14 @@ type View struct {
 type ViewVolume struct {
 	// Changes has what was written between the last plan with NotesChanges and this one. It is nil if that is not known.
 	Changes *grains.Set
+	HasSums bool // Its disk kept checksums at the instant.
 
 	wanted   atomic.Pointer[grains.Set]
 	released atomic.Int64
 
-	v     *volume     // Only the engine's thread uses the fields from here on.
-	taken *grains.Set // The grains whose old blocks have been read, or are being read.
+	v       *volume     // Only the engine's thread uses the fields from here on.
+	taken   *grains.Set // The grains whose old blocks have been read, or are being read.
+	written *grains.Set // The grains for which the disk has got a write since the instant.
 }
 
 // KeepOnly says that the owner needs no grain outside of a set. Nobody may change that set afterwards.
@@ -67,6 +69,7 @@ type OldBlocks struct {
 	Volume int // It is an index of View.Volumes.
 	Offset int64
 	Data   []byte
+	Sums   []byte // If it is not nil, some block has failed its checksum. It has the stored ones of all whole blocks.
 	buf    uint32
 }
 
@@ -80,7 +83,7 @@ func (e *Engine) OpenView(plan []ViewPlan) (*View, error) {
 		settled: make(chan struct{}), broken: make(chan struct{}), drained: make(chan struct{})}
 	next := make([]*grains.Set, len(plan))
 	for i, p := range plan { // The sets are made here, so that the engine's thread does not wait for memory.
-		view.Volumes = append(view.Volumes, &ViewVolume{taken: grains.New(p.Size)})
+		view.Volumes = append(view.Volumes, &ViewVolume{taken: grains.New(p.Size), written: grains.New(p.Size)})
 		if p.NotesChanges {
 			next[i] = grains.New(p.Size)
 		}
@@ -102,7 +105,8 @@ func (e *Engine) freeze(view *View, plan []ViewPlan, next []*grains.Set) error {
 		view.Facts = core.Facts(e.now)
 	}
 	for i, x := range view.Volumes {
-		if x.v = e.attached(plan[i].Vol); next[i] != nil {
+		x.v = e.attached(plan[i].Vol)
+		if x.HasSums = x.v.sums != nil; next[i] != nil {
 			if ended := x.v.changes; ended != nil && ended.Size() == plan[i].Size {
 				x.Changes = ended
 			}

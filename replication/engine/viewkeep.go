@@ -97,6 +97,7 @@ func (s *views) holds(id uint64, v *volume, d *replication.DiskIO, mem []byte) b
 }
 
 // waits has each view read what it needs of a write's range, and reports whether the write has to wait for that.
+// Otherwise the caller gives it to the disk at once.
 func (s *views) waits(w *heldWrite) bool {
 	for _, view := range s.all {
 		if !view.isBroken && s.waitsFor(view, w) {
@@ -104,6 +105,7 @@ func (s *views) waits(w *heldWrite) bool {
 			return true
 		}
 	}
+	s.noteWrite(w)
 	return false
 }
 
@@ -170,6 +172,9 @@ func (s *views) read(view *View, index int, from, end int64) bool {
 func (s *views) ended(id uint64, x *io, errno int32) {
 	if r := s.reads[id]; r != nil {
 		delete(s.reads, id)
+		if errno == checksum.ErrnoMismatch && r.Sums == nil && s.readAsItIs(r) {
+			return
+		}
 		r.view.reading--
 		if errno != 0 {
 			r.view.fail(fmt.Errorf("the disk of volume %d has failed a read at offset %d: %w", x.vol.vol, r.Offset, syscall.Errno(errno)))

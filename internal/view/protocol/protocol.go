@@ -4,7 +4,7 @@
 //	Request            ---------------->
 //	                   <----------------  for each volume one byte, with a descriptor of its disk; then the byte 0
 //	                   <----------------  Answer, and the changes of each volume that HasChanges
-//	Frames: Sync, Release  <---------->   Frames: Old, OldZeroes, Synced, Broken
+//	Frames: Sync, Check, Release  <--->   Frames: Old, OldZeroes, OldSums, Synced, Broken
 //
 // The view ends with the connection. Both ends are on one machine, but may be of different releases.
 package protocol
@@ -15,6 +15,8 @@ import (
 	"encoding/json"
 	"io"
 	"time"
+
+	"github.com/urbd/urbd/replication/checksum"
 )
 
 const (
@@ -27,6 +29,8 @@ const (
 	MaxData    = 1 << 20
 	// MaxName bounds the name of a follower.
 	MaxName = 64
+	// MaxChecked bounds the range of a Check.
+	MaxChecked = MaxData / checksum.SumBytes * checksum.BlockBytes
 )
 
 // These are the bytes before the Answer.
@@ -43,6 +47,24 @@ type Request struct {
 
 	// Unreadable asks for no view, but for a mend of that place. The Answer has IsMended or a Refusal.
 	Unreadable *Place
+
+	// Wanted asks for no view, but for a block from any good disk. The Answer has a Refusal if none can read it, and
+	// no Data if none has that content.
+	Wanted *Block
+
+	// CopiesOf asks for no view, but for a block as it is on each good disk. Accept has the daemon's own disk forget the
+	// checksum of a block of which no good disk has a good copy. Both Answers have the Copies that were there, or a Refusal.
+	CopiesOf, Accept *Block
+
+	// ChecksSums says that the owner knows OldSums. An owner of 0.4 does not.
+	ChecksSums bool
+}
+
+// Block names a block of a volume, and the checksum of its content where that matters.
+type Block struct {
+	Volume int
+	Offset int64
+	Sum    uint32
 }
 
 // Place is a range of a volume, in bytes.
@@ -63,13 +85,28 @@ type Answer struct {
 	Volumes   []Volume
 	Doubted   []Place
 	IsMended  bool
+	Data      []byte
+	Copies    []Copy
 }
+
+// Copy is a block on one disk.
+type Copy struct {
+	Node         string
+	IsLocal      bool
+	IsRotten     bool // It does not fit its checksum.
+	IsUnreadable bool // The disk cannot read some of its sectors. Data has zeroes for those.
+	Data         []byte
+}
+
+// IsGood reports whether an application could be given the copy.
+func (c Copy) IsGood() bool { return !c.IsRotten && !c.IsUnreadable }
 
 // Volume is a volume in an Answer.
 type Volume struct {
 	Number        int
 	Size          int64
 	HasChanges    bool
+	HasSums       bool // Its disk stores checksums, and the daemon knows Check. A daemon of 0.4 does not.
 	Current, Disk uint64
 	Ancestors     []uint64
 }
@@ -96,7 +133,36 @@ const (
 	OldZeroes                 // It is like Old, but the bytes were zeroes and do not follow.
 	Synced                    // All blocks that were overwritten before the Sync have been sent. Offset is engine.View.Busy.
 	Broken                    // The view has failed. Length bytes follow that say why.
+
+	// Check is a Sync that also asks for the checksums of the whole blocks in the Length bytes at Offset of Volume. Its Synced
+	// is followed by Length bytes of Sums. A block that has been written since the instant has none.
+	Check
+	// OldSums comes before an Old or OldZeroes of which some block has failed its checksum. Length bytes of Sums follow,
+	// in which only such blocks have one.
+	OldSums
 )
+
+// Sums has the checksums of consecutive blocks, as package checksum stores them. Unknown ones may be left out at the end.
+type Sums []byte
+
+// Of returns the checksum of the block with an index.
+func (s Sums) Of(index int64) checksum.Sum {
+	if index >= s.Len() {
+		return checksum.Unknown
+	}
+	return checksum.At(s, int(index))
+}
+
+// Len returns the number of blocks that are not left out.
+func (s Sums) Len() int64 { return int64(len(s) / checksum.SumBytes) }
+
+// Trimmed leaves out what may be left out.
+func (s Sums) Trimmed() Sums {
+	for s.Len() > 0 && s.Of(s.Len()-1) == checksum.Unknown {
+		s = s[:len(s)-checksum.SumBytes]
+	}
+	return s
+}
 
 // Frame is the head of all that is said after the Answer.
 type Frame struct {

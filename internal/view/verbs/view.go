@@ -22,7 +22,7 @@ var viewVerb = verb.Verb{Name: "view", Run: run(command.view), Usage: "{RESOURCE
 	Help:    "run a command that reads all volumes as they were at one instant, through NBD",
 	Example: `view r0 -- sh -c 'nbdcopy "$URBD_VIEW" r0.img'`,
 	Details: "The volumes stay in use, and the command sees them as after a power cut. $URBD_VIEW is the NBD URI of the first volume, and $URBD_VIEW_1 " +
-		"that of volume 1. The exit code is that of the command, or 125 if the view could not be opened or has failed.",
+		"that of volume 1. The exit code is that of the command, or 125 if the view could not be opened, or if it or a read has failed.",
 	Options: []verb.Option{
 		{Name: "scratch", Arg: getopt.Required, Help: "Keep the blocks that are overwritten meanwhile in this FOLDER. The default is " + view.DefaultScratch + "."},
 		{Name: "scratch-limit", Arg: getopt.Required, Help: "Let the view fail when those blocks take more than this SIZE, such as 10G."},

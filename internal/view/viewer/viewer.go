@@ -6,9 +6,11 @@
 package viewer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/url"
 	"os"
@@ -17,6 +19,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/urbd/urbd/internal/view"
@@ -47,8 +50,9 @@ func Run(v view.View, dir string, command *exec.Cmd) (code int, err error) {
 		return ExitView, err
 	}
 	var images []nbd.Image
+	var failed failedReads
 	for _, volume := range v.Volumes() {
-		images = append(images, image{volume})
+		images = append(images, image{volume, &failed})
 	}
 	ctx, stopServing := context.WithCancel(context.Background())
 	served := make(chan error, 1)
@@ -60,15 +64,57 @@ func Run(v view.View, dir string, command *exec.Cmd) (code int, err error) {
 	code, err = runCommand(command, signals)
 	stopServing()
 
-	// A command may overlook an error of a read, so its success does not count if the view has failed.
-	if failure := errors.Join(<-served, v.Err()); failure != nil {
+	// A command may overlook an error of a read, so its success does not count if a read or the view has failed.
+	if failure := errors.Join(<-served, cmp.Or(v.Err(), failed.err())); failure != nil {
 		return ExitView, fmt.Errorf("%w\nWhat %s has read may be incomplete. Remove the cause, and repeat the command", failure, command.Args[0])
 	}
 	return code, err
 }
 
 // image is a volume as an export, whose name is the volume's number.
-type image struct{ view.Volume }
+type image struct {
+	view.Volume
+	failed *failedReads
+}
+
+func (i image) ReadAt(p []byte, offset int64) (int, error) {
+	n, err := i.Volume.ReadAt(p, offset)
+	if err != nil && !errors.Is(err, io.EOF) {
+		i.failed.add(err)
+	}
+	return n, err
+}
+
+// mostFailedReads is how many reasons of failed reads are shown.
+const mostFailedReads = 10
+
+// failedReads has the reasons for which reads have failed. A client is only told EIO.
+type failedReads struct {
+	mu      sync.Mutex
+	reasons []error
+	hasMore bool
+}
+
+func (f *failedReads) add(err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	switch {
+	case slices.ContainsFunc(f.reasons, func(known error) bool { return known.Error() == err.Error() }):
+	case len(f.reasons) < mostFailedReads:
+		f.reasons = append(f.reasons, err)
+	default:
+		f.hasMore = true
+	}
+}
+
+func (f *failedReads) err() error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.hasMore {
+		return fmt.Errorf("%w\nMore reads have failed", errors.Join(f.reasons...))
+	}
+	return errors.Join(f.reasons...)
+}
 
 func (i image) Name() string { return strconv.Itoa(i.Number()) }
 
@@ -76,7 +122,7 @@ func (i image) Name() string { return strconv.Itoa(i.Number()) }
 func environment(v view.View, socket string) (variables []string) {
 	var names []string
 	for i, volume := range v.Volumes() {
-		name := image{volume}.Name()
+		name := image{Volume: volume}.Name()
 		uri := "nbd+unix:///" + name + "?socket=" + (&url.URL{Path: socket}).EscapedPath()
 		if i == 0 {
 			variables = append(variables, "URBD_VIEW="+uri)

@@ -7,6 +7,7 @@ package views
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -18,8 +19,10 @@ import (
 
 	"github.com/urbd/urbd/internal/unixsock"
 	"github.com/urbd/urbd/internal/view/protocol"
+	"github.com/urbd/urbd/replication/checksum"
 	"github.com/urbd/urbd/replication/engine"
 	"github.com/urbd/urbd/replication/engine/grains"
+	"github.com/urbd/urbd/replication/unit"
 )
 
 // Opened is a view that is ready for its owner. The slices are in the order of Answer.Volumes.
@@ -30,6 +33,11 @@ type Opened struct {
 	Disks   []*os.File
 	Changes []*grains.Set
 	Ended   func(why error) // It is told why the view has failed, or nil.
+
+	// Rotten is told of old blocks that have failed their checksums, and must not block.
+	Rotten func(protocol.Place)
+
+	ownerChecksSums bool
 }
 
 // Close ends the view.
@@ -49,6 +57,10 @@ func (o *Opened) closeDisks() {
 type Daemon struct {
 	Open func(protocol.Request) (*Opened, error)
 	Mend func(resource string, unreadable protocol.Place) error
+	// Find returns a block from any good disk, or nil if those that can read it have another content.
+	Find func(resource string, wanted protocol.Block) ([]byte, error)
+	// CopiesOf and Accept carry out the requests of those names.
+	CopiesOf, Accept func(resource string, b protocol.Block) ([]protocol.Copy, error)
 }
 
 // Listen serves views in a run directory until the result is closed. Views that are open then end with their engines.
@@ -78,6 +90,7 @@ func serve(c *net.UnixConn, daemon Daemon) {
 	in := bufio.NewReader(c)
 	var request protocol.Request
 	var o *Opened
+	var answer protocol.Answer
 	err := protocol.Receive(in, &request)
 	switch {
 	case err != nil:
@@ -87,11 +100,17 @@ func serve(c *net.UnixConn, daemon Daemon) {
 		err = fmt.Errorf("the name of a follower or of a view is longer than %d bytes", protocol.MaxName)
 	case request.Unreadable != nil:
 		err = daemon.Mend(request.Resource, *request.Unreadable)
+		answer.IsMended = err == nil
+	case request.Wanted != nil:
+		answer.Data, err = daemon.Find(request.Resource, *request.Wanted)
+	case request.CopiesOf != nil:
+		answer.Copies, err = daemon.CopiesOf(request.Resource, *request.CopiesOf)
+	case request.Accept != nil:
+		answer.Copies, err = daemon.Accept(request.Resource, *request.Accept)
 	default:
 		o, err = daemon.Open(request)
 	}
 	if o == nil {
-		answer := protocol.Answer{IsMended: err == nil}
 		if err != nil {
 			answer.Refusal = err.Error()
 		}
@@ -100,7 +119,8 @@ func serve(c *net.UnixConn, daemon Daemon) {
 		return
 	}
 	if err := o.answer(c); err == nil {
-		syncs := make(chan struct{})
+		syncs := make(chan pendingSums, mostPending)
+		o.ownerChecksSums = request.ChecksSums
 		go o.takeFrames(in, syncs)
 		o.Ended(o.send(bufio.NewWriterSize(c, 64<<10), syncs))
 		_ = c.Close()
@@ -129,14 +149,28 @@ func (o *Opened) answer(c *net.UnixConn) error {
 	return err
 }
 
+// pendingSums delivers the checksums for a Sync or a Check. Those of a Check may have to be read from the disk.
+type pendingSums <-chan protocol.Sums
+
+// mostPending is how many questions of an owner are worked on at a time.
+const mostPending = 64
+
 // takeFrames reads what the owner says. It closes syncs when the owner has gone.
-func (o *Opened) takeFrames(in *bufio.Reader, syncs chan<- struct{}) {
+func (o *Opened) takeFrames(in *bufio.Reader, syncs chan<- pendingSums) {
 	defer close(syncs)
+	noSums := make(chan protocol.Sums)
+	close(noSums)
 	for {
 		switch f, err := protocol.ReadFrame(in); {
-		case err == nil && f.Kind == protocol.Sync:
-			syncs <- struct{}{}
-		case err == nil && f.Kind == protocol.Release && int(f.Volume) < len(o.View.Volumes):
+		case err != nil || int(f.Volume) >= len(o.View.Volumes):
+			return
+		case f.Kind == protocol.Sync:
+			syncs <- noSums
+		case f.Kind == protocol.Check && o.mayCheck(f):
+			sums := make(chan protocol.Sums, 1)
+			syncs <- sums
+			go func() { sums <- protocol.Sums(o.View.Sums(int(f.Volume), f.Offset, f.Length)).Trimmed() }()
+		case f.Kind == protocol.Release:
 			o.View.Volumes[f.Volume].Release(f.Offset)
 		default:
 			return
@@ -144,40 +178,52 @@ func (o *Opened) takeFrames(in *bufio.Reader, syncs chan<- struct{}) {
 	}
 }
 
+// mayCheck reports whether a Check names whole blocks of its volume.
+func (o *Opened) mayCheck(f protocol.Frame) bool {
+	length := int64(f.Length)
+	return f.Offset >= 0 && (f.Offset|length)%unit.BlockSize == 0 && length > 0 && length <= protocol.MaxChecked &&
+		f.Offset <= o.Answer.Volumes[f.Volume].Size-length
+}
+
 // restTime is how long old blocks gather after some were sent. The engine would otherwise wake a thread for each write.
 const restTime = 4 * time.Millisecond
 
 // send passes old blocks on until the view fails or the owner goes. It returns the reason in the first case.
-func (o *Opened) send(out *bufio.Writer, syncs <-chan struct{}) error {
+func (o *Opened) send(out *bufio.Writer, syncs <-chan pendingSums) error {
 	next, rest := o.View.Old(), time.NewTimer(restTime)
 	defer rest.Stop()
-	for { // out keeps its first error, and Flush returns it.
+	var awaited pendingSums
+	for questions := syncs; ; { // out keeps its first error, and Flush returns it.
 		var wantsSync bool
+		var sums protocol.Sums
+		var why error
 		select {
 		case old := <-next:
-			o.sendOld(out, old)
-			next = nil
+			why, next = o.sendOld(out, old), nil
 			rest.Reset(restTime)
 		case <-rest.C:
 			next = o.View.Old()
-		case _, wantsSync = <-syncs:
-			if !wantsSync {
+		case awaited = <-questions:
+			if questions = nil; awaited == nil {
 				return nil
 			}
+		case sums = <-awaited: // A block that has no sum here because it was written has been queued by now.
+			wantsSync, awaited, questions = true, nil, syncs
 			if len(o.View.Old()) > 0 {
-				o.sendOld(out, <-o.View.Old())
+				why = o.sendOld(out, <-o.View.Old())
 			}
 		case <-o.View.Broken():
 		case <-o.Dead:
 		}
-		if why := o.View.Err(); why != nil {
+		if why = cmp.Or(why, o.View.Err()); why != nil {
 			_ = protocol.Frame{Kind: protocol.Broken, Length: uint32(len(why.Error()))}.Write(out)
 			_, _ = out.WriteString(why.Error())
 			_ = out.Flush()
 			return why
 		}
 		if wantsSync {
-			_ = protocol.Frame{Kind: protocol.Synced, Offset: o.View.Busy()}.Write(out)
+			_ = protocol.Frame{Kind: protocol.Synced, Offset: o.View.Busy(), Length: uint32(len(sums))}.Write(out)
+			_, _ = out.Write(sums)
 		}
 		// Old blocks may wait in the buffer, because the owner needs them only with its next Synced.
 		if _, err := out.Write(nil); err != nil || wantsSync && out.Flush() != nil {
@@ -192,9 +238,12 @@ var zeroes [protocol.MaxData]byte
 const freeEvery = 1 << 20
 
 // sendOld sends some old blocks, and all that are waiting behind them.
-func (o *Opened) sendOld(out *bufio.Writer, old engine.OldBlocks) {
+func (o *Opened) sendOld(out *bufio.Writer, old engine.OldBlocks) error {
 	var sent []engine.OldBlocks
 	for left, unfreed := len(o.View.Old()), 0; ; left-- {
+		if err := o.sendFailedSums(out, old); err != nil {
+			return err
+		}
 		f := protocol.Frame{Kind: protocol.Old, Volume: uint16(old.Volume), Length: uint32(len(old.Data)), Offset: old.Offset}
 		data := old.Data
 		if bytes.Equal(data, zeroes[:len(data)]) {
@@ -208,8 +257,29 @@ func (o *Opened) sendOld(out *bufio.Writer, old engine.OldBlocks) {
 			sent, unfreed = nil, 0
 		}
 		if left == 0 {
-			return
+			return nil
 		}
 		old = <-o.View.Old()
 	}
+}
+
+// sendFailedSums tells the owner and the daemon which of some old blocks do not fit their checksums, if the engine has
+// found that any does not. It returns an error if the owner would take them for good.
+func (o *Opened) sendFailedSums(out *bufio.Writer, old engine.OldBlocks) error {
+	if old.Sums == nil {
+		return nil
+	}
+	sums, number := protocol.Sums(old.Sums), o.Answer.Volumes[old.Volume].Number
+	o.Rotten(protocol.Place{Volume: number, Offset: old.Offset, Length: int64(len(old.Data))})
+	if !o.ownerChecksSums {
+		return fmt.Errorf("a block of volume %d at or behind offset %d does not fit its checksum. Repeat the command", number, old.Offset)
+	}
+	for i := range sums.Len() {
+		if sums.Of(i) == checksum.Of(old.Data[i*unit.BlockSize:][:unit.BlockSize]) {
+			clear(sums[i*checksum.SumBytes:][:checksum.SumBytes])
+		}
+	}
+	_ = protocol.Frame{Kind: protocol.OldSums, Volume: uint16(old.Volume), Length: uint32(len(sums)), Offset: old.Offset}.Write(out)
+	_, _ = out.Write(sums)
+	return nil
 }

@@ -27,6 +27,8 @@ type Node struct {
 	// takesOver is true from the start of a daemon that follows another, until AwaitTakeOver has seen it ready.
 	takesOver bool
 
+	rotten []int64 // The offsets of the blocks that the test has damaged.
+
 	mu      sync.Mutex
 	news    chan struct{} // closed when events came
 	events  *exec.Cmd

@@ -1,0 +1,115 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/urbd/urbd/internal/pause"
+	"github.com/urbd/urbd/internal/scrub/mend"
+	"github.com/urbd/urbd/internal/view/protocol"
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/checksum"
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/unit"
+)
+
+// This file answers what the owner of a view, or an administrator, asks about a block that has failed its checksum.
+
+// forBlock makes the handler of such a request. It repeats the work for as long as its looks are dropped.
+func forBlock[T any](n *Node, work func(*resource, context.Context, protocol.Block, mend.Range) (T, error)) func(string, protocol.Block) (T, error) {
+	return func(name string, b protocol.Block) (answer T, _ error) {
+		r, err := n.viewedResource(name)
+		if err != nil {
+			return answer, err
+		}
+		block, err := r.rangeOfBlock(b)
+		if err != nil {
+			return answer, err
+		}
+		ctx, cancel := context.WithTimeout(r.life, protocol.MendPatience)
+		defer cancel()
+		for delay := 10 * time.Millisecond; ; delay = min(2*delay, time.Second) {
+			if answer, err = work(r, ctx, b, block); !errors.Is(err, mend.ErrInterrupted) {
+				return answer, err
+			}
+			if pause.For(ctx, delay) != nil {
+				return answer, fmt.Errorf("%w. See 'urbdadm health %s'", err, name)
+			}
+		}
+	}
+}
+
+// rangeOfBlock checks that a volume has a block. The last one may be short.
+func (r *resource) rangeOfBlock(b protocol.Block) (mend.Range, error) {
+	devices := r.status().Devices
+	i := slices.IndexFunc(devices, func(d replication.DeviceStatus) bool { return d.Vol == b.Volume })
+	switch {
+	case i < 0:
+		return mend.Range{}, fmt.Errorf("it has no volume %d", b.Volume)
+	case b.Offset < 0 || b.Offset%unit.BlockSize != 0 || uint64(b.Offset) >= devices[i].Size.Bytes():
+		return mend.Range{}, fmt.Errorf("volume %d has no block at offset %d", b.Volume, b.Offset)
+	}
+	return mend.Range{Offset: uint64(b.Offset), Bytes: uint32(min(unit.BlockSize, devices[i].Size.Bytes()-uint64(b.Offset)))}, nil
+}
+
+// findBlock returns the copy of a block that has a checksum, or nil if the good disks have other contents. The look makes the
+// core meet the block if our disk has lost it, and the mend then goes its usual way. A view need not wait for that.
+func (r *resource) findBlock(ctx context.Context, b protocol.Block, block mend.Range) ([]byte, error) {
+	fits := func(data []byte) bool {
+		return len(data) == checksum.BlockBytes && checksum.Of(data) == checksum.Sum(b.Sum)
+	}
+	data, err := r.copiesOf(b.Volume).Find(ctx, block, fits)
+	if errors.Is(err, mend.ErrLost) {
+		err = fmt.Errorf("no disk in reach has a good copy. 'urbdadm health %s' says what to do, and 'urbdadm scrub %[1]s' lists all such blocks. "+
+			"'urbdadm checksums %[1]s/%d --copy-out %d --to FOLDER' gives you the bytes as they are", r.name(), b.Volume, b.Offset)
+	}
+	return data, err
+}
+
+func (r *resource) copiesOfBlock(ctx context.Context, b protocol.Block, block mend.Range) ([]protocol.Copy, error) {
+	found, err := r.copiesOf(b.Volume).CopiesAsTheyAre(ctx, block)
+	view := scrubbedResource{r}.View()
+	var copies []protocol.Copy
+	for _, c := range found {
+		name := view.Names[c.Node]
+		if name == "" {
+			name = fmt.Sprint("node-", c.Node)
+		}
+		copies = append(copies, protocol.Copy{Node: name, IsLocal: c.Node == view.Self, IsRotten: c.IsRotten, IsUnreadable: c.HasGaps, Data: c.Data})
+	}
+	return copies, err
+}
+
+// acceptBlock makes our copy of a block the good one, if it fails only its checksum and no other copy is good.
+func (r *resource) acceptBlock(ctx context.Context, b protocol.Block, block mend.Range) ([]protocol.Copy, error) {
+	copies, err := r.copiesOfBlock(ctx, b, block)
+	own := slices.IndexFunc(copies, func(c protocol.Copy) bool { return c.IsLocal })
+	switch {
+	case err != nil:
+		return nil, err
+	case own < 0:
+		return nil, errors.New("this node has no UpToDate disk. Run the command on the node whose copy is to count")
+	case copies[own].IsUnreadable || slices.ContainsFunc(copies, protocol.Copy.IsGood):
+		return copies, nil
+	}
+	if err := r.copiesOf(b.Volume).Forget(ctx, block, r.status().NodeID); err != nil {
+		return nil, err
+	}
+	r.log.Warn().Int("volume", b.Volume).Int64("offset", b.Offset).Msg("an administrator has accepted a block that did not fit its checksum")
+	r.haveMended(volumeRange{b.Volume, block.Offset, block.Bytes})
+	return copies, nil
+}
+
+// haveMended has the Primary mend a range, whether or not our disk has listed it. It does not block.
+func (r *resource) haveMended(bad volumeRange) {
+	s := r.status()
+	primary := slices.IndexFunc(s.Conns, func(c replication.ConnStatus) bool { return c.Role == state.Primary })
+	if s.Role == state.Primary {
+		r.mendSoon(bad)
+	} else if primary >= 0 {
+		go func() { _ = r.sendNote(r.life, s.Conns[primary].Peer, topicBadSector, bad) }() // The next read would ask again.
+	}
+}

@@ -1,0 +1,124 @@
+package view
+
+import (
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/urbd/urbd/internal/view/protocol"
+	"github.com/urbd/urbd/replication/checksum"
+	"github.com/urbd/urbd/replication/unit"
+)
+
+// This file holds what was read against the checksums of the instant. A block that fails is fetched through the daemon,
+// whose own read decides whether the disk has a bad sector. The view goes on.
+
+// These errors say that a block has failed its checksum, and that the view could not get the right content.
+var (
+	// ErrRotten says that no disk in reach has the content.
+	ErrRotten = errors.New("does not fit its checksum")
+	// ErrOverwritten says that the block has been written since the instant. A new view can read it.
+	ErrOverwritten = errors.New("did not fit its checksum, and has been overwritten since. Repeat the command")
+)
+
+const blockSize = unit.BlockSize
+
+// blockEnd rounds an offset up to a whole block.
+func blockEnd(offset int64) int64 { return (offset + blockSize - 1) &^ (blockSize - 1) }
+
+// mostKeptRot bounds the memory of a keptRot.
+const mostKeptRot = 1 << 16
+
+// keptRot has the right checksums of the blocks that were rotten when the daemon kept them, by their offsets. A mend is
+// such a case, because it is a write over a rotten block.
+type keptRot struct {
+	mu   sync.RWMutex
+	sums map[int64]checksum.Sum
+}
+
+// note takes an OldSums.
+func (k *keptRot) note(offset int64, sums protocol.Sums) error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.sums == nil {
+		k.sums = map[int64]checksum.Sum{}
+	}
+	for i := range sums.Len() {
+		if sum := sums.Of(i); sum != checksum.Unknown {
+			k.sums[offset+i*blockSize] = sum
+		}
+	}
+	if len(k.sums) > mostKeptRot {
+		return errors.New("very many blocks of the disk do not fit their checksums. Use another node")
+	}
+	return nil
+}
+
+func (k *keptRot) sumAt(offset int64) checksum.Sum {
+	k.mu.RLock()
+	defer k.mu.RUnlock()
+	return k.sums[offset]
+}
+
+// replaceRotten replaces those blocks of a range that do not fit their checksums. p and sums begin at offset.
+func (v *volume) replaceRotten(p []byte, offset int64, sums protocol.Sums, r Range) error {
+	for at := r.Offset - r.Offset%blockSize; at < r.End() && at+blockSize <= v.size; at += blockSize {
+		if err := v.replaceIfRotten(p[at-offset:][:blockSize], at, sums.Of((at-offset)/blockSize)); err != nil {
+			return fmt.Errorf("the block at offset %d of volume %d %w", at, v.number, err)
+		}
+	}
+	return nil
+}
+
+func (v *volume) replaceIfRotten(block []byte, at int64, sum checksum.Sum) error {
+	if sum = v.sumOfInstant(at, sum); fits(block, sum) {
+		return nil
+	}
+	answer, err := ask(protocol.Request{Resource: v.view.resource, Wanted: &protocol.Block{Volume: v.number, Offset: at, Sum: uint32(sum)}},
+		protocol.MendPatience+answerPatience)
+	switch {
+	case err != nil:
+		return fmt.Errorf("%w: %w", ErrRotten, errors.Join(err, v.view.Err()))
+	case len(answer.Data) == blockSize && fits(answer.Data, sum):
+		copy(block, answer.Data)
+		return nil
+	}
+	// No disk has that content now, so the block has probably been written since it was read.
+	sums, err := v.readUnchecked(block, at)
+	switch sum = v.sumOfInstant(at, sums.Of(0)); {
+	case err != nil:
+		return fmt.Errorf("could not be read again: %w", err)
+	case fits(block, sum):
+		return nil
+	case v.rot.sumAt(at) != checksum.Unknown:
+		return ErrOverwritten
+	}
+	return fmt.Errorf("%w, and no other copy does. Run 'urbdadm scrub %s'", ErrRotten, v.view.resource)
+}
+
+// sumOfInstant returns the checksum that a block had at the instant, given the one that the daemon has named for it.
+func (v *volume) sumOfInstant(at int64, named checksum.Sum) checksum.Sum {
+	if named != checksum.Unknown {
+		return named
+	}
+	return v.rot.sumAt(at)
+}
+
+func fits(block []byte, sum checksum.Sum) bool {
+	return sum == checksum.Unknown || checksum.Of(block) == sum
+}
+
+var sumOfZeroes = sync.OnceValue(func() checksum.Sum { return checksum.Of(make([]byte, blockSize)) })
+
+// runOfData reports whether the first checksum says that its block has data, and for how many blocks that holds. The count
+// is 0 if no block has any.
+func runOfData(sums protocol.Sums) (hasData bool, count int64) {
+	saysData := func(i int64) bool { return sums.Of(i) != checksum.Unknown && sums.Of(i) != sumOfZeroes() }
+	hasData = saysData(0)
+	for i := range sums.Len() + 1 {
+		if saysData(i) != hasData {
+			return hasData, i
+		}
+	}
+	return false, 0
+}

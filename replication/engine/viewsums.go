@@ -1,0 +1,95 @@
+package engine
+
+import (
+	"context"
+
+	"github.com/urbd/urbd/replication/checksum"
+)
+
+// This file gives the owner of a view the stored checksums of its instant, because that owner reads past the Guard.
+
+// probeFrom is the size from which a range is first asked whether it has any sum. Such a range is mostly a hole.
+const probeFrom = 16 << 20
+
+// Sums returns the checksums of some whole blocks of the volume with an index, as checksum.At reads them. A block has none if
+// it has been written since the instant, and those at the end may be missing. So a sum is that of what the owner has read
+// from the disk at any time before.
+func (view *View) Sums(index int, offset int64, length uint32) (sums []byte) {
+	x := view.Volumes[index]
+	if length >= probeFrom && !view.askSums(x, checksum.Request{Kind: checksum.Probe, Off: uint64(offset), Bytes: length}).HasAny {
+		return nil
+	}
+	for done := uint32(0); done < length; done += checksum.MostBytes {
+		r := checksum.Request{Kind: checksum.Lookup, Off: uint64(offset) + uint64(done), Bytes: min(length-done, checksum.MostBytes)}
+		if r.Mem = make([]byte, bytesOfSums(int64(r.Bytes))); view.askSums(x, r).Errno != 0 {
+			break
+		}
+		sums = append(sums, r.Mem...)
+	}
+	return sums
+}
+
+func bytesOfSums(bytes int64) int64 { return bytes / checksum.BlockBytes * checksum.SumBytes }
+
+// askSums ends with an errno if the disk keeps no sums any more.
+func (view *View) askSums(x *ViewVolume, r checksum.Request) checksum.Result {
+	stopped := checksum.Result{Errno: checksum.ErrnoStopped}
+	result, err := call(context.Background(), view.e, func(reply chan<- checksum.Result) {
+		err := x.v.askSums(r, func(result checksum.Result) {
+			x.dropWritten(int64(r.Off), r.Mem)
+			if view.isBroken { // Its writes are not noted any more.
+				result = stopped
+			}
+			reply <- result
+		})
+		if err != nil {
+			reply <- stopped
+		}
+	})
+	if err != nil {
+		return stopped
+	}
+	return result
+}
+
+// dropWritten makes the sums unknown of the blocks that have been written since the instant.
+func (x *ViewVolume) dropWritten(offset int64, sums []byte) {
+	for from, end := range x.written.Within(offset, offset+int64(len(sums))/checksum.SumBytes*checksum.BlockBytes) {
+		clear(sums[bytesOfSums(from-offset):bytesOfSums(end-offset)])
+	}
+}
+
+// noteWrite is called when a write goes on to its disk.
+func (s *views) noteWrite(w *heldWrite) {
+	for _, view := range s.all {
+		for _, x := range view.Volumes {
+			if x.v == w.v && x.HasSums {
+				x.written.Add(int64(w.io.Sector.Bytes()), int64(w.io.Bytes))
+			}
+		}
+	}
+}
+
+// readAsItIs follows a read of old blocks in which one has failed its sum. It fetches their sums, and reads them again past
+// the Guard, so that the view loses only that block. The owner may still get it from another disk. The write that waits may
+// well be its mend. The result is false if the view cannot go on.
+func (s *views) readAsItIs(r *oldRead) bool {
+	x := r.view.Volumes[r.Volume]
+	whole := uint32(len(r.Data)) &^ (checksum.BlockBytes - 1)
+	if r.view.isBroken || !x.HasSums || whole == 0 {
+		return false
+	}
+	id := s.e.ios.get(io{vol: x.v, begun: s.e.now})
+	s.reads[id], r.Sums = r, make([]byte, bytesOfSums(int64(whole)))
+	err := x.v.askSums(checksum.Request{Kind: checksum.Lookup, Off: uint64(r.Offset), Bytes: whole, Mem: r.Sums}, func(result checksum.Result) {
+		if result.Errno != 0 {
+			x.v.DiskDone(id, result.Errno)
+			return
+		}
+		x.v.disk.Read(id, uint64(r.Offset), r.Data)
+	})
+	if err != nil {
+		x.v.DiskDone(id, checksum.ErrnoMismatch)
+	}
+	return true
+}
