@@ -22,12 +22,14 @@ func RefuseInexact(why string) error {
 
 // Image says what is known of an image that was built.
 type Image struct {
-	IsExact    bool // It has the digest that the volume had.
-	IsComplete bool // The blocks that only the kept node had changed were saved too.
+	IsExact    bool   // It has the digest that the volume had.
+	IsComplete bool   // The blocks that only the kept node had changed were saved too.
+	Rotten     Rotten // These came from the base.
 }
 
 // BuildImage makes the new file path: a copy of base, which has the volume as it is now, with the saved blocks put
-// back. If the header has a digest, an image with another one is kept only with mayBeMixed.
+// back. If the header has a digest, an image with another one is kept only with mayBeMixed, and so is one
+// with a block of base that does not fit its stored checksum.
 func (s *Saved) BuildImage(ctx context.Context, base, path string, mayBeMixed bool) (built Image, err error) {
 	volume, err := os.Open(base)
 	if err != nil {
@@ -49,7 +51,12 @@ func (s *Saved) BuildImage(ctx context.Context, base, path string, mayBeMixed bo
 	if err != nil {
 		return built, err
 	}
-	built.IsComplete, err = s.fill(ctx, image, volume)
+	checked := newCheckedDisk(volume)
+	built.IsComplete, err = s.fill(ctx, image, checked)
+	if built.Rotten = checked.rotten; err == nil && len(built.Rotten) > 0 && !mayBeMixed {
+		err = refusal.Because("on %s, %v", base, built.Rotten).
+			Then("'urbdadm scrub %s' mends such blocks from another disk. Repeat the command then. With --force, the image gets them as they are.", s.Resource)
+	}
 	if err == nil && s.Digest != "" {
 		var digest string
 		digest, err = digestOf(ctx, image, s.Size)
@@ -64,7 +71,7 @@ func (s *Saved) BuildImage(ctx context.Context, base, path string, mayBeMixed bo
 	return built, nil
 }
 
-func (s *Saved) fill(ctx context.Context, image *os.File, volume io.ReaderAt) (complete bool, err error) {
+func (s *Saved) fill(ctx context.Context, image *os.File, volume *checkedDisk) (complete bool, err error) {
 	if err := image.Truncate(int64(s.Size)); err != nil {
 		return false, err
 	}
@@ -82,13 +89,24 @@ func (s *Saved) fill(ctx context.Context, image *os.File, volume io.ReaderAt) (c
 			return false, err
 		}
 	}
-	if err := s.copyPart(ownBlocks, out); err != nil {
+	if err := s.copyPart(ownBlocks, over{out, volume}); err != nil {
 		return false, err
 	}
-	if err = s.copyPart(peerBlocks, out); errors.Is(err, errDamaged) {
+	if err = s.copyPart(peerBlocks, over{out, volume}); errors.Is(err, errDamaged) {
 		return false, nil
 	}
 	return err == nil, err
+}
+
+// over lays saved blocks over those of the base.
+type over struct {
+	image io.WriterAt
+	base  *checkedDisk
+}
+
+func (o over) WriteAt(p []byte, offset int64) (int, error) {
+	o.base.replaced(offset, len(p))
+	return o.image.WriteAt(p, offset)
 }
 
 // careful writes to a file without filling its file system.

@@ -194,7 +194,11 @@ func (r *Repair) saveDetached(ctx context.Context, s *rescue, which part) error 
 	if err := r.Node.Detach(s.disk.Volume); err != nil {
 		return err
 	}
-	return errors.Join(s.save(ctx, which, r.KeptID), r.Node.Attach(s.disk.Volume))
+	err := errors.Join(s.save(ctx, which, r.KeptID), r.Node.Attach(s.disk.Volume))
+	if err == nil && len(s.rotten) > 0 {
+		fmt.Fprintf(r.Out, "The disk of %s has damaged some of the saved data, of which no other copy exists: in volume %d, %v.\n", r.Self, s.disk.Volume, s.rotten)
+	}
+	return err
 }
 
 // awaitOutcome waits for what becomes of a connect: either the resync has begun, or the

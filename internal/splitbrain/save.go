@@ -30,6 +30,7 @@ type rescue struct {
 	path   string
 	header Header
 	saved  *bitmap.Bitmap // the blocks that the file has; nil before the first part
+	rotten Rotten         // of the part that was saved last
 }
 
 // save appends the blocks that are out of sync with a peer and that the file lacks, and makes
@@ -64,10 +65,11 @@ func (r *rescue) save(ctx context.Context, which part, peer int) error {
 	if err := checkRoom(filepath.Dir(r.path), blocks.Weight(0)*unit.BlockSize); err != nil {
 		return err
 	}
-	if err := r.appendPart(ctx, which, data, blocks); err != nil {
+	checked := newCheckedDisk(data)
+	if err := r.appendPart(ctx, which, checked, blocks); err != nil {
 		return fmt.Errorf("saving blocks to %s: %w", r.path, err)
 	}
-	r.saved = blocks
+	r.saved, r.rotten = blocks, checked.rotten
 	return nil
 }
 

@@ -62,14 +62,14 @@ var savedFile = stored.Kind{Limit: 4096} // The limit is that of the header.
 // OpenSaved opens a file for ReadSaved.
 func OpenSaved(path string) (*os.File, error) { return savedFile.Open(path, os.O_RDONLY, 0) }
 
-func checksum(head, data []byte) uint32 {
+func crcOf(head, data []byte) uint32 {
 	return crc32.Update(crc32.Checksum(head[:12], castagnoli()), castagnoli(), data)
 }
 
 func writeRecord(w io.Writer, offset uint64, data []byte) error {
 	head := binary.BigEndian.AppendUint64(make([]byte, 0, recordHead), offset)
 	head = binary.BigEndian.AppendUint32(head, uint32(len(data)))
-	if _, err := w.Write(binary.BigEndian.AppendUint32(head, checksum(head, data))); err != nil {
+	if _, err := w.Write(binary.BigEndian.AppendUint32(head, crcOf(head, data))); err != nil {
 		return err
 	}
 	_, err := w.Write(data)
@@ -123,7 +123,7 @@ func (s *Saved) copyPart(which part, image io.WriterAt) error {
 			return err
 		}
 		switch {
-		case checksum(head, data) != binary.BigEndian.Uint32(head[12:]):
+		case crcOf(head, data) != binary.BigEndian.Uint32(head[12:]):
 			return errDamaged
 		case length == 0 && part(offset) == which:
 			return nil

@@ -287,6 +287,9 @@ func (a *app) buildImage(blocks, image string) error {
 	if err != nil {
 		return failure("no image was built: %w", err)
 	}
+	if len(built.Rotten) > 0 {
+		fmt.Fprintf(a.stdout, "The image has damaged blocks: on %s, %v.\n", base, built.Rotten)
+	}
 	when := prose.DateWithZone(saved.Saved.Unix())
 	what := fmt.Sprintf("%s is volume %d of %s as %s had it at %s", image, saved.Volume, saved.Resource, saved.Node, when)
 	if built.IsExact {
