@@ -27,6 +27,7 @@ type resource struct {
 	flakey   bool     // lower disks can be told to fail
 	client   bool     // alice has no disk
 	kept     bool     // they have their meta data already
+	sums     bool     // they store checksums
 	modules  []string // kernel modules
 	others   int      // more resources r1... with a volume each, counted after those of r0
 	program  string   // of the daemon, "urbd" if ""
@@ -74,7 +75,11 @@ func newCluster(t *testing.T, r resource) *cluster {
 		h.program = cmp.Or(r.program, "urbd")
 		h.start()
 		if !r.kept && (!r.client || h == c.b) {
-			h.adm("create-md", "--force", "all")
+			args := []string{"create-md", "--force", "all"}
+			if r.sums {
+				args = append(args, "--checksums")
+			}
+			h.adm(args...)
 		}
 	})
 	return c

@@ -15,8 +15,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/urbd/urbd/scripts/lab"
 	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/scripts/lab"
 )
 
 // These tests are run by guesttest in many lives of one machine, whose power is cut
@@ -27,15 +28,15 @@ import (
 func TestPower_Ext4(t *testing.T) { powerLife(t, "ext4", 64) }
 func TestPower_Xfs(t *testing.T)  { powerLife(t, "xfs", 320) }
 
-// powerLife finds what earlier lives fsynced, a clean file system and equal replicas,
-// and writes until the power is cut.
+// powerLife finds what earlier lives fsynced, a clean file system, equal replicas and no block that fails its
+// checksum, and writes until the power is cut.
 func powerLife(t *testing.T, fs string, sizeMB int) {
 	dir := os.Getenv("URBD_POWER_DIR")
 	life, err := strconv.Atoi(os.Getenv("URBD_POWER_LIFE"))
 	if err != nil {
 		t.Fatalf("URBD_POWER_LIFE: %v: only guesttest runs this test, it cuts the power", err)
 	}
-	c := newCluster(t, resource{kind: lab.Virtio, sizeMB: sizeMB, kept: life > 0, modules: []string{fs}})
+	c := newCluster(t, resource{kind: lab.Virtio, sizeMB: sizeMB, kept: life > 0, sums: true, modules: []string{fs}})
 	if life == 0 {
 		c.up()
 	} else {
@@ -56,6 +57,7 @@ func powerLife(t *testing.T, fs string, sizeMB int) {
 		check := map[string]string{"ext4": "e2fsck -fn ", "xfs": "xfs_repair -n "}[fs]
 		h.Shell("umount /mnt; " + check + dev)
 		c.sameData()
+		c.renewSums()
 		h.adm("primary", "r0")
 		h.Shell("mount " + dev + " /mnt")
 	}
@@ -69,6 +71,27 @@ func powerLife(t *testing.T, fs string, sizeMB int) {
 	if err := w.write(filepath.Join(dir, fmt.Sprintf("loaded-%d", life))); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// renewSums has every block read, and fails the test if one has not fitted its checksum in this life. The disks then store
+// the checksums of all blocks, so the next cut finds some that the writes must have made void.
+func (c *cluster) renewSums() {
+	c.t.Helper()
+	lab.Eventually(c.t, 3*time.Minute, "a whole scrub", func() error { // The daemon may be running one of its own.
+		o, err := c.a.Exec(3*time.Minute, "", program("urbdadm"), "scrub", "r0", "--restart")
+		if err == nil && o.Status != 0 {
+			err = fmt.Errorf("%+v", o)
+		}
+		return err
+	})
+	c.each(func(h *host) {
+		h.adm("down", "r0")
+		if found := lab.Mismatches(h.daemon.Log()); len(found) > 0 {
+			c.t.Fatalf("%s: a false alarm after a loss of power: %s", h.Name, found[0].Line)
+		}
+	})
+	c.each(func(h *host) { h.adm("up", "r0") })
+	c.settle()
 }
 
 // writer writes files of many generations, each made durable and noted in a ledger,

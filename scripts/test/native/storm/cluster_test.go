@@ -174,8 +174,11 @@ func (c *cluster) play(breakThings func()) bool {
 	if !c.t.Failed() && c.heal() {
 		c.checkHealth(true)
 		c.checkPromise(false)
-		differing = c.compare()
+		if differing = c.compare(); len(differing) == 0 && hasChecksums() {
+			c.checkSums()
+		}
 	}
+	c.judgeMismatches()
 	c.checkNoSplitBrain()
 	c.verdict(differing)
 	return !c.t.Failed()
@@ -217,6 +220,11 @@ func (c *cluster) strikeAtRandom() {
 	case 14, 15, 16:
 		c.staySick()
 		return
+	case 17, 18:
+		if hasChecksums() {
+			first.rot()
+			return
+		}
 	}
 	// Half of the rounds have only three kinds of strikes. A sequence that needs the same kind
 	// several times is far more likely there.

@@ -22,6 +22,7 @@
 //	mistake_test.go    the mistakes of an administrator
 //	wrongdisk_test.go  those of them that are about lower disks
 //	advice_test.go     an operator who knows only health, and the test of its OK
+//	rot_test.go        blocks that rot, in pairs too
 //	image_test.go      copies of lower disks
 //	promoter_test.go   the promoter, and the service that it starts
 //	ledger_test.go     every write, and the judge of every read
@@ -34,6 +35,7 @@
 //   - The disks differ at the end, or the cluster does not heal by itself. The storm only takes back its own commands.
 //   - A daemon dies, reports a split brain, or goes on refusing opens after a forced demotion, or a command or request
 //     hangs.
+//   - A block fails its checksum although the storm has not damaged it.
 //   - A record ends, unless a new volume ends that of its predecessor, or a whole cluster lacks the promise.
 //   - A fault stays, and 21 seconds pass without a write although most voters and a healthy current disk are left.
 //   - During planned work the service sees an error, loses its Primary or waits for more than 4 seconds, a handler runs

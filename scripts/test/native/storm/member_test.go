@@ -23,15 +23,16 @@ import (
 // member is a node of a cluster in the storm, and what has happened to it.
 type member struct {
 	*native.Node
-	cluster     *cluster
-	name        string
-	id          int
-	diskful     bool
-	oldDiskFits bool     // It is a client, and its lower disk still has the meta data of its time as a disk.
-	store       *os.File // the data of its first lower disk, which a client does not use
-	application atomic.Pointer[application]
-	promoting   atomic.Bool // Its promoter is starting, running or ending the service.
-	endedWell   atomic.Bool // All requests of its last service have succeeded, and so has the final flush.
+	cluster             *cluster
+	name                string
+	id                  int
+	diskful             bool
+	hasExternalMetaData bool
+	oldDiskFits         bool     // It is a client, and its lower disk still has the meta data of its time as a disk.
+	store               *os.File // the data of its first lower disk, which a client does not use
+	application         atomic.Pointer[application]
+	promoting           atomic.Bool // Its promoter is starting, running or ending the service.
+	endedWell           atomic.Bool // All requests of its last service have succeeded, and so has the final flush.
 
 	// busy is held by whatever ends, pauses or replaces the daemon, or makes its disk hang.
 	busy    sync.Mutex

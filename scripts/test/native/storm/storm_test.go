@@ -80,7 +80,7 @@ func live(t *testing.T, seed uint64, d time.Duration) {
 	s := &storm{t: t, r: rand.New(rand.NewPCG(seed, 0)), seed: seed, logs: logs, begin: time.Now(), known: os.Getenv("URBD_STORM_KNOWN") != ""}
 	t.Cleanup(s.report)
 	s.protocol = s.pick("C", "C", "A", "B")
-	o := native.Options{Faults: true, Protocol: s.protocol, DiskMB: 1 << (4 + s.r.IntN(3)), Logs: logs,
+	o := native.Options{Faults: true, Protocol: s.protocol, DiskMB: 1 << (4 + s.r.IntN(3)), Logs: logs, Checksums: hasChecksums(),
 		Net: s.pick("", "", "data-integrity-alg crc32c;", "csums-alg crc32c;"), Disk: s.pick("", "al-extents 67;", "c-plan-ahead 0; resync-rate 40M;")}
 	s.dual = s.protocol == "C" && s.r.IntN(3) == 0
 	o.Dual, s.size = s.dual, o.DiskMB
@@ -95,7 +95,8 @@ func live(t *testing.T, seed uint64, d time.Duration) {
 	for end := s.begin.Add(d); time.Now().Before(end); {
 		s.round()
 	}
-	t.Logf("protocol %s, two Primaries %v: %d rounds, %d requests, %d of them failed, in %v", s.protocol, s.dual, s.rounds, s.requests+s.errors, s.errors, time.Since(s.begin).Round(time.Second))
+	t.Logf("protocol %s, two Primaries %v: %d rounds, %d requests, %d of them failed, %d rotten blocks, %d mismatches, in %v",
+		s.protocol, s.dual, s.rounds, s.requests+s.errors, s.errors, s.rotted, s.mismatches, time.Since(s.begin).Round(time.Second))
 }
 
 // storm is a pair and what happens to it.
@@ -107,18 +108,19 @@ type storm struct {
 	logs  string
 	begin time.Time
 
-	l        native.Load
-	primary  int
-	rounds   int
-	requests int64
-	errors   int64
-	steps    []string
-	protocol string
-	dual     bool    // both nodes may be Primary
-	size     int     // of the lower disks, MiB
-	known    bool    // A Primary may lose its disk at any time; see spareLast.
-	bad      bool    // some disk failed in this round: the load may have got errors
-	failing  [2]bool // the disk of a node does now
+	l                  native.Load
+	primary            int
+	rounds             int
+	requests           int64
+	errors             int64
+	rotted, mismatches int
+	steps              []string
+	protocol           string
+	dual               bool    // both nodes may be Primary
+	size               int     // of the lower disks, MiB
+	known              bool    // A Primary may lose its disk at any time; see spareLast.
+	bad                bool    // some disk failed in this round: the load may have got errors
+	failing            [2]bool // the disk of a node does now
 }
 
 func (s *storm) pick(of ...string) string { return of[s.r.IntN(len(of))] }
@@ -171,6 +173,9 @@ func (s *storm) round() {
 	s.mend()
 	s.compare()
 	s.checkHealth(true)
+	if hasChecksums() {
+		s.checkSums()
+	}
 }
 
 // pause lets the pair work for a while, in milliseconds.

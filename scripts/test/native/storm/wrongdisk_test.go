@@ -68,6 +68,7 @@ func (s *strike) renewDisk(m *member, configuration string) (healed bool) {
 	}
 	m.WriteFile(confFile, configuration)
 	m.restore(image{})
+	m.hasExternalMetaData = configuration != m.configuration()
 	m.createPlainMetaData(0)
 	m.up()
 	return s.heal()
@@ -168,10 +169,13 @@ func (s *strike) rebootAfterVerify() bool {
 		}
 	}
 	s.note("the block is written anew")
-	if !until(lab.Scale(stuckAfter), func() bool { return s.writeBesideService(zeroes, damagedAt) == nil }) {
+	if !until(lab.Scale(stuckAfter), func() bool { return s.zeroBesideService(damagedAt) == nil }) {
 		s.fail("the damaged block cannot be written:%s", s.picture())
 	}
 	s.awaitWrites(noticeWithin)
+	if hasChecksums() { // The scrub that follows a crash may have found the difference too.
+		s.checkSums()
+	}
 	return true
 }
 
@@ -205,8 +209,9 @@ func (m *member) writeBehindDaemon(data []byte, offset int64) {
 	}
 }
 
-// writeBesideService writes to a place that the load does not use, on the node that runs the service.
-func (c *cluster) writeBesideService(data []byte, offset int64) error {
+// zeroBesideService zeroes a block that the load does not use, on the node that runs the service. That gives the block no
+// checksum, so only a verify finds its next damage.
+func (c *cluster) zeroBesideService(offset int64) error {
 	a := c.runningService()
 	if a == nil {
 		return errors.New("no service runs")
@@ -217,5 +222,5 @@ func (c *cluster) writeBesideService(data []byte, offset int64) error {
 	}
 	defer volume.Close()
 	defer time.AfterFunc(lab.Scale(stuckAfter), func() { _ = volume.Close() }).Stop() // That ends a request which hangs.
-	return volume.Do(native.Write, native.FUA, offset, data)
+	return volume.Do(native.Zeroes, native.FUA, offset, zeroes)
 }
