@@ -13,7 +13,21 @@ import (
 func (c *Core) onPing(n *Connection, _ *PeerDevice, _ *Event) error {
 	n.session.Pinged()
 	n.send(wire.Control).Packet.Code = wire.PPingAck
+	if c.cfg.OnlyVotes {
+		c.followRollCall(n)
+	}
 	return nil
+}
+
+// followRollCall pings the other Primaries when a server has pinged. A node that only votes does not watch a Primary by
+// itself, because it needs to lose the Primary only when a server has. That server pings all its peers one ping-timeout
+// earlier (reviewDeadline), so the answer is overdue here by the time of the server's transaction.
+func (c *Core) followRollCall(caller *Connection) {
+	for _, n := range c.connections() {
+		if n != nil && n != caller && n.role == state.Primary && n.usable() && n.isVigilant() && n.session.IsSuspect(c.now) {
+			n.ping()
+		}
+	}
 }
 
 // onPingAck handles the answer to a ping, and calls those who waited for the round trip.
@@ -163,10 +177,7 @@ func (k *NetConf) hasDefaultTimeouts() bool {
 
 // suspicionTimer pings a peer that is silent although it is needed. It returns when it wants to look again, or 0.
 func (n *Connection) suspicionTimer() int64 {
-	due := n.session.SuspicionDue(n.c.now, n.ackWaiters > 0, n.role == state.Primary)
-	if due != 0 && n.c.cfg.OnlyVotes {
-		due = session.Unhurried(due, n.pace())
-	}
+	due := n.session.SuspicionDue(n.c.now, n.ackWaiters > 0, n.role == state.Primary && !n.c.cfg.OnlyVotes)
 	if due == 0 || n.c.now < due {
 		return due
 	}

@@ -175,3 +175,22 @@ func (d *Device) serversAreTogether() bool {
 	}
 	return d.ledger.rules.HasMajority(d.memberSet() &^ d.c.witnesses())
 }
+
+// leasePatience is how long the servers get to grant a lease before the witness is asked too, in nanoseconds. A lease is
+// renewed 400 ms before its end, so a witness at a round trip of 300 ms still keeps reads from waiting for a dead server.
+const leasePatience = 100e6
+
+// witnessLeaseDue returns when the witness is asked for the lease that we wait for, or 0.
+func (d *Device) witnessLeaseDue() int64 {
+	if since := d.ledger.rules.AwaitsLeaseSince(); since != 0 && d.c.witnesses() != 0 {
+		return since + leasePatience
+	}
+	return 0
+}
+
+// needsWitnessForLease reports whether the witness is to hear our request for a lease. While the servers are well it hears
+// none, so reads cost it nothing. Not to ask a voter is always safe.
+func (d *Device) needsWitnessForLease() bool {
+	due := d.witnessLeaseDue()
+	return due != 0 && (d.c.now >= due || !d.serversAreTogether())
+}

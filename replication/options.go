@@ -217,7 +217,7 @@ type Config struct {
 	// KeepsVotes says that the shell carries out Effects.Votes. Without it no volume has a record.
 	KeepsVotes bool
 	// OnlyVotes says that the node never has data, and is one of hundreds in its process. It keeps no room for requests,
-	// and pings a Primary that is in use less often.
+	// and pings a Primary early only when another peer has pinged.
 	OnlyVotes bool
 	// Report makes Effects.States list every state that the resource passes through.
 	Report bool

@@ -227,7 +227,7 @@ func (d *Device) consultRecord(r *Request) (waits bool) {
 	if r.op == OpRead {
 		if l.rules.RenewLease(c.now) {
 			c.markRulesDue()
-			d.pingMembers()
+			d.pingMembers(c.witnesses().If(d.serversAreTogether()))
 		}
 		hasOldData := l.unserved && !d.isCurrent(d.lineage.Exposed()) // No promotion has checked this volume for rule 7.
 		return (hasOldData || !l.rules.MayRead(r.start)) && !c.noQuorum && d.hasData()
@@ -242,16 +242,18 @@ func (d *Device) consultRecord(r *Request) (waits bool) {
 func (c *Core) renewLeases(cmd *Command) {
 	for _, d := range c.vols {
 		if c.role == state.Primary && d.recorded() && d.ledger.rules.RenewLease(c.now) {
-			d.pingMembers()
+			d.pingMembers(0)
 		}
 	}
 	c.reply(cmd.ID, state.SSSuccess, "")
 }
 
-// pingMembers pings each peer that the volume replicates with, so that a dead peer is detected soon.
-func (d *Device) pingMembers() {
+// pingMembers pings each peer that the volume replicates with but for the spared ones, so that a dead peer is detected soon.
+func (d *Device) pingMembers(spared nodes.Set) {
 	for p := range d.members() {
-		p.conn.sendPing()
+		if spared&p.conn.node() == 0 {
+			p.conn.sendPing()
+		}
 	}
 }
 

@@ -119,6 +119,16 @@ func (d *Device) tickSoon(after int64) {
 	}
 }
 
+// followTick has a tick follow that of a peer. A node that only votes has no transaction to store, and first waits for the
+// peers' counters, so that one store has them and its own.
+func (d *Device) followTick() {
+	if d.c.cfg.OnlyVotes {
+		d.tickSoon(gatherTime / 2)
+	} else {
+		d.tickSoon(0)
+	}
+}
+
 // tick counts up our vote, and the tally of a disk that has been written. Most writes need no transaction of the
 // activity log, and those to the Secondary of a pair never do.
 func (d *Device) tick() {

@@ -30,6 +30,8 @@ type ledger struct {
 	givesWay   bool // We have been replaced, and have asked the shell to demote us.
 	leftBehind bool // The result of isLeftBehind when the rules last ran.
 
+	asksWitness bool // The result of needsWitnessForLease when the rules last ran.
+
 	traced         Promise // The promise that the log has last named.
 	tracedLostVote bool    // The log has said that our vote is lost.
 
@@ -260,6 +262,7 @@ func (d *Device) stepRecord() {
 		c.out.Votes = append(c.out.Votes, StoreVote{Vol: int(d.vol), Data: vote.Encode()})
 	}
 	d.collectAnswersForReaders()
+	l.asksWitness = d.needsWitnessForLease()
 	l.mayWrite = d.recordAllowsWrite()
 	l.unserved = l.unserved && c.inUse() && !d.hasDataToServe()
 	if verdict := d.recordVerdict(); verdict != l.verdict {
@@ -308,6 +311,9 @@ func (d *Device) recordTimer() int64 {
 	if l := &d.ledger; l.rules.Storing() && !l.verdict.minority && !l.rules.Elected() && d.recorded() {
 		at = minNonZero(at, l.storingSince+voteStorePatience)
 	}
+	if !d.ledger.asksWitness {
+		at = minNonZero(at, d.witnessLeaseDue())
+	}
 	if at != 0 && at <= d.c.now {
 		d.c.markRulesDue()
 		return 0
@@ -344,12 +350,25 @@ func (p *PeerDevice) sendReport(stream wire.Stream) {
 	if !p.conn.storesSightings() {
 		report.DropCounters()
 	}
-	if stream == wire.Control && report == r.sent {
+	if p.conn.net.Witness && !d.ledger.asksWitness {
+		report.Ask = 0
+	}
+	if stream == wire.Control && !p.isWorthTelling(report) {
 		return
 	}
 	d.c.reports++
 	r.sent, r.sends = report, true
 	p.sendOn(stream, wire.PVote).Packet.Bytes = report.Encode(d.c.reports)
+}
+
+// isWorthTelling reports whether a report differs from the last one on this connection. The link of a witness is spared
+// the echo of a counter: the peer has told that counter on this very connection, so it cannot be behind it.
+func (p *PeerDevice) isWorthTelling(report record.Report) bool {
+	sent := &p.exchange().reports.sent
+	if p.conn.net.Witness || p.dev.c.cfg.OnlyVotes {
+		report.Seen = sent.Seen
+	}
+	return report != *sent
 }
 
 // tellRecord sends our report on the record to each connected peer that does not have its latest version.
@@ -396,7 +415,7 @@ func (p *PeerDevice) hearReport(report *record.Report) {
 	}
 	if report.Ticks != r.ticks {
 		r.ticks = report.Ticks
-		d.tickSoon(0)
+		d.followTick()
 	}
 	d.c.becomeCluster()
 	if report.Ask != 0 {

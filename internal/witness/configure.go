@@ -6,8 +6,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/urbd/urbd/internal/ondisk/votes"
+	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/internal/witness/link"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/uuid"
@@ -21,6 +23,10 @@ type volume struct {
 	isLeaving  bool        // The core has been told to remove it.
 	storeFails bool
 }
+
+// sightingsGrid has the sightings of all busy resources stored at a few moments, in ns. With the core's own wait
+// that is at most half a second after a tick.
+const sightingsGrid = 250e6
 
 func optionsOf(said *link.Resource) replication.ResOpts {
 	o := &said.Options
@@ -173,6 +179,9 @@ func (v *voter) store(x replication.StoreVote) {
 	}
 	v.stores.Add(1)
 	go func() {
+		if x.OfSightings { // Nothing waits for them.
+			_ = pause.For(v.life, time.Duration(sightingsGrid-now()%sightingsGrid)) // The store then fails too.
+		}
 		turns, err := v.r.site.stores, error(nil)
 		select {
 		case turns <- struct{}{}:

@@ -81,6 +81,7 @@ type Node struct {
 	peerLostCache bool
 
 	servesReaders bool // The next core serves reads as a Secondary, after CmdBeginReading.
+	onlyVotes     bool // The next core is that of a witness.
 }
 
 // peer is a node's end of a link.
@@ -123,7 +124,7 @@ func (n *Node) Start(opts replication.ResOpts) {
 	}
 	n.Core = replication.New(replication.Config{Name: "r0", NodeID: n.ID, Seed: n.w.rng.Uint64(), Options: opts,
 		Depth: depth, Seen: n.seen, LocalFlush: n.w.localFlush, KeepsVotes: true, Report: n.w.reports,
-		AskOpeners: n.shell != nil, AskSize: n.shell != nil, AskAccess: n.servesReaders})
+		AskOpeners: n.shell != nil, AskSize: n.shell != nil, AskAccess: n.servesReaders, OnlyVotes: n.onlyVotes})
 	n.replies = map[uint64]*Pending{}
 	n.tickAt, n.stale, n.resumed, n.lacksVolume = 0, false, false, false
 	n.tracef("started")

@@ -6,6 +6,7 @@ import (
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/record"
+	"github.com/urbd/urbd/replication/internal/session"
 	"github.com/urbd/urbd/replication/internal/standing"
 	"github.com/urbd/urbd/replication/internal/twopc"
 	"github.com/urbd/urbd/replication/state"
@@ -20,6 +21,9 @@ func witnessed(s *stage) {
 	suspending(s)
 	s.clients, s.witnesses = nodes.Of(nC), nodes.Of(nC)
 	s.prepare = func() {
+		witness := s.Nodes[nC]
+		witness.Core, witness.onlyVotes = nil, true // Its first core has nothing configured yet.
+		witness.Start(s.Conf.Res)
 		for _, server := range []int{nA, nB} {
 			s.link(server, nC).Min, s.link(server, nC).Max = witnessDelay, witnessDelay
 		}
@@ -67,6 +71,54 @@ func TestWitnessDelaysNoRequest(t *testing.T) {
 		s.kill(nA)
 		s.Run(5 * Second)
 		s.use(nB, 0, 1) // The witness that has lost its vote is a voter again.
+	}, witnessed)
+}
+
+// However busy the Primary is, its witness hears only of the ticks and of the pings of idle links.
+func TestWitnessIsSparedTheLoad(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.write(nA, 0, 1)
+		s.writesPromptly(3 * Second)
+		packets := 0
+		s.intercept = func(way *stream) bool {
+			if way.from.node.ID == nC || way.to.node.ID == nC {
+				packets++
+			}
+			return false
+		}
+		s.writesPromptly(30 * Second)
+		s.expect(packets <= 3*14, "the links of the witness have had %d packets in three ticks", packets)
+	}, witnessed)
+}
+
+// The witness is asked for a lease only when the Secondary is late with it, which is still in time for steady reads.
+func TestWitnessLetsReadsGoOn(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.write(nA, 0, 1)
+		s.writesPromptly(Second)
+		s.link(nA, nB).Cut()
+		for end := s.now + 1500e6; s.now < end; s.Run(witnessDelay) {
+			began := s.now
+			s.ends(s.vol(nA).Submit(replication.OpRead, 0, 8, false, func(*operation) { s.after(0, func() {}) }), 0)
+			s.expect(s.now-began < witnessDelay, "a read has taken %d ms", (s.now-began)/1e6)
+		}
+	}, witnessed)
+}
+
+// The witness does not watch the Primary, and yet loses it as soon as the Secondary's news of the loss arrives.
+func TestWitnessLosesASilentPrimaryWithTheSecondary(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.write(nA, 0, 1)
+		s.writesPromptly(4 * Second)
+		s.link(nA, nB).Cut()
+		s.link(nA, nC).Cut()
+		s.Run(session.SilenceOfDeadPeer + 3*witnessDelay)
+		s.expect(s.conn(nC, nA).State != state.Connected, "the witness still waits for the Primary")
+		s.kill(nA)
+		s.use(nB, 0, 1)
 	}, witnessed)
 }
 

@@ -1,6 +1,7 @@
 package link
 
 import (
+	"bufio"
 	"errors"
 	"io"
 	"net"
@@ -46,14 +47,14 @@ const mostUnproved = 4 << 10
 // unproved is a connection whose other end may be anybody.
 type unproved struct {
 	net.Conn
-	left          int // The bytes that may still be read.
-	isProved      bool
-	awaitsVerdict bool // The witness's first byte has not been read.
+	left          int           // The bytes that may still be read.
+	proved        *bufio.Reader // It is nil until the proof. It takes a record's header and body with one system call.
+	awaitsVerdict bool          // The witness's first byte has not been read.
 }
 
 func (c *unproved) Read(b []byte) (int, error) {
-	if c.isProved {
-		return c.Conn.Read(b)
+	if c.proved != nil {
+		return c.proved.Read(b)
 	}
 	if c.awaitsVerdict {
 		c.awaitsVerdict = false
@@ -92,7 +93,7 @@ func (c *unproved) prove(k Key, isWitness bool, wrongKey error) (net.Conn, error
 	if !secure.PeerKnows(k.secret[:]) {
 		return nil, wrongKey
 	}
-	c.isProved = true
+	c.proved = bufio.NewReaderSize(c.Conn, 1024)
 	if tcp, ok := c.Conn.(*net.TCPConn); ok {
 		if raw, err := tcp.SyscallConn(); err == nil {
 			_ = raw.Control(func(fd uintptr) { tcpstate.RepeatSteadily(int(fd)) }) // It fails only for a closed socket.

@@ -104,6 +104,14 @@ func (n *Node) MayRead(arrived int64) bool { return arrived < n.lease.validUntil
 // ConfirmedAt returns when the last lease was asked for that a majority has granted, or 0 if there is none.
 func (n *Node) ConfirmedAt() int64 { return max(n.lease.validUntil-leaseUsed, 0) }
 
+// AwaitsLeaseSince returns when the lease was asked for that no majority has granted yet, or 0 if there is none.
+func (n *Node) AwaitsLeaseSince() int64 {
+	if l := &n.lease; l.ask != 0 && l.validUntil != l.askedAt+leaseUsed {
+		return l.askedAt
+	}
+	return 0
+}
+
 // RenewLease is called for each read. It asks for a new lease when half of the last one is over, and
 // reports whether it has done so. Step must follow then.
 func (n *Node) RenewLease(now int64) bool {

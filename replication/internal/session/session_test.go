@@ -104,18 +104,6 @@ func TestIndispensablePeerIsSparedForOneSilence(t *testing.T) {
 	}
 }
 
-func TestUnhurriedPingLosesNoTimeAfterADoubt(t *testing.T) {
-	pace := Pace{Interval: 10e9, Timeout: 500e6}
-	for last := int64(start); last < start+1e9; last += 70e6 {
-		s := Begin(last)
-		sent := Unhurried(s.SuspicionDue(last, false, true), pace)
-		s.Doubt()
-		if end := s.Deadline(sent, pace, true); sent < last+1e9 || end != last+SilenceOfDeadPeer {
-			t.Errorf("the ping goes after %d ms, and the peer after %d ms", (sent-last)/1e6, (end-last)/1e6)
-		}
-	}
-}
-
 func TestEachEpochWithWritesGetsOneBarrier(t *testing.T) {
 	const last = 1<<32 - 1 // The next number is 0.
 	s := Begin(start)

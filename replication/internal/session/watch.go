@@ -56,13 +56,8 @@ func (s *Session) SuspicionDue(now int64, isAwaited, isPrimary bool) int64 {
 	return 0
 }
 
-// Unhurried puts a time of SuspicionDue off, for a node that needs to lose a peer only when another node has lost it and
-// raises a Doubt. The deadline is then still the earliest one. The result lies on a grid, so that the cores of one
-// process wake together.
-func Unhurried(due int64, pace Pace) int64 {
-	latest := due - silenceOfAwaitedPeer + SilenceOfDeadPeer - pace.Timeout
-	return latest - latest%silenceOfAwaitedPeer
-}
+// IsSuspect reports whether the peer has been silent for so long that a node which waits for it would ping it.
+func (s *Session) IsSuspect(now int64) bool { return now >= s.silentSince()+silenceOfAwaitedPeer }
 
 // Doubt notes that a transaction waits for the peer, often because another node has lost it. A peer that has been silent for
 // long then gets only ping-timeout for its answer, or each node in turn would wait the whole time. That holds until its next
