@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"io"
 	"net"
+	"os"
 	"slices"
 	"sync"
 	"testing"
@@ -48,10 +49,20 @@ func (l *errorLog) take() (text []byte) {
 	return text
 }
 
+// folderInMemory returns a folder in which a flush costs nothing, if the machine has a place for one.
+func folderInMemory(f *testing.F) Folder {
+	dir, err := os.MkdirTemp("/dev/shm", "urbd-witness-")
+	if err != nil {
+		return Folder(f.TempDir())
+	}
+	f.Cleanup(func() { os.RemoveAll(dir) })
+	return Folder(dir)
+}
+
 // FuzzPort sends bytes as a stranger can, or as a server can behind its proof. A stranger must leave nothing behind, and
 // nothing may crash a resource.
 func FuzzPort(f *testing.F) {
-	folder, log := Folder(f.TempDir()), new(errorLog)
+	folder, log := folderInMemory(f), new(errorLog)
 	token := must(link.ParseToken("urbdw1rqlb3ed74vkvjn3stzsoj4ymls4q3bie7m5zeuvws6ony")) // It is fixed, so that stored inputs name the site.
 	if err := sitesFile.Write(folder.sitesPath(), siteList{[]siteEntry{{Name: "shop", Token: token.String()}}}); err != nil {
 		f.Fatal(err)

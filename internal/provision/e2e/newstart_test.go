@@ -100,6 +100,14 @@ func TestNewStart_OnEqualDisks(t *testing.T) {
 	expectData(beta, 2)
 	beta.Fails("grep", "-e", "ko-count 9", "-e", "notify", resourceFile)
 
+	// A pair starts anew with the options of the state, and with a witness.
+	alpha.Run("urbdadm", "destroy", "demo", "--yes")
+	_, token := startWitness(gamma.Node, "witness")
+	expectText(t, alpha.Run(strings.Fields(both+"old --witness gamma --token "+token)...), "is the third vote", "demo is set up, and has the state")
+	expectData(beta, 2)
+	expectText(t, string(contentOf(t, beta, resourceFile)), "ko-count 9;", "quorum majority")
+	awaitThirdVote(t, beta)
+
 	// A block that has rotted is never served.
 	for _, layer := range strings.Fields(gamma.Run("sh", "-c", "ls /var/backups/old/layers/*.qcow2")) {
 		if at := bytes.Index(contentOf(t, gamma, layer), want[0][:4096]); at >= 0 {

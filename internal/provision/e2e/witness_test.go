@@ -63,6 +63,12 @@ func awaitOutput(t *testing.T, n *native.Node, command, want string) {
 	})
 }
 
+// awaitThirdVote waits until the other server of demo could go on without this one.
+func awaitThirdVote(t *testing.T, n *native.Node) {
+	t.Helper()
+	awaitOutput(t, n, "urbdadm may-stop >/dev/null 2>&1; echo status $?", "status 0")
+}
+
 // TestWitnessOfARunningPair adds a witness, replaces it and a server, and removes all.
 func TestWitnessOfARunningPair(t *testing.T) {
 	c := freshMachines(t, "alpha", "beta", "delta")
@@ -119,7 +125,10 @@ func TestWitnessOfARunningPair(t *testing.T) {
 	if file := string(contentOf(t, delta, resourceFile)); strings.Contains(file, "witness") {
 		t.Errorf("the file still has the witness:\n%s", file)
 	}
-	apply("--witness delta --token " + token)
+	delta.Run("urbd", "witness", "call", "site", alpha.Addr+":7789", delta.Addr+":7789", "--state", "/run/third")
+	apply("--witness calls --token " + token)
+	awaitThirdVote(t, alpha)
+	expectText(t, apply("--witness delta --token "+token), "keeps its vote")
 	alpha.Run("urbdadm", "destroy", "demo", "--yes")
 	if _, err := os.Stat(delta.Root(resourceFile)); err == nil {
 		t.Error("destroy has left the file")
