@@ -53,22 +53,30 @@ func Seed() uint64 {
 	return seed
 }
 
-// pollEvery is the pause between two looks of Eventually: longer in a guest, where they
-// take what is waited for its CPU.
-var pollEvery = 5 * time.Millisecond
+// These are the shortest and the longest pause between two looks of Eventually. They are longer
+// in a guest, where looks take the CPU from what is waited for.
+var pollEvery, longestPause = 5 * time.Millisecond, 200 * time.Millisecond
 
 func init() {
 	if InGuest() {
-		pollEvery = 50 * time.Millisecond
+		pollEvery, longestPause = 50*time.Millisecond, 600*time.Millisecond
 	}
+}
+
+// pauseAfter returns the pause after a look that has taken so long, in a wait that has lasted so long. A look that starts
+// programs would otherwise use up a core. A short wait stays short, and a cheap look is repeated promptly.
+func pauseAfter(look, waited time.Duration) time.Duration {
+	return max(pollEvery, min(4*look, waited/4, longestPause))
 }
 
 // Eventually calls look until it returns nil, for at most within (scaled), and ends
 // the test with look's last error if it never did. what names the thing waited for.
 func Eventually(t TB, within time.Duration, what string, look func() error) {
 	t.Helper()
-	end := time.Now().Add(Scale(within))
+	begin := time.Now()
+	end := begin.Add(Scale(within))
 	for {
+		looked := time.Now()
 		err := look()
 		if err == nil {
 			return
@@ -76,7 +84,7 @@ func Eventually(t TB, within time.Duration, what string, look func() error) {
 		if time.Now().After(end) {
 			t.Fatalf("%s: not within %v: %v", what, Scale(within), err)
 		}
-		time.Sleep(pollEvery)
+		time.Sleep(pauseAfter(time.Since(looked), time.Since(begin)))
 	}
 }
 
