@@ -117,7 +117,7 @@ demo: ## two nodes, file systems, a cut cable, a fail-over
 # --- tests: docs/internals/testing.md
 
 .PHONY: test
-test: $(if $(filter-out build vet lint,$(or $(ONLY),all)),deps) ## everything that a change has to pass (some stages: ONLY="vet lint unit race")
+test: $(if $(filter-out build vet lint,$(or $(ONLY),all)),deps) ## everything that a change has to pass (some stages: ONLY="vet lint unit")
 	@go run ./scripts/test/runtests $(ONLY)
 
 .PHONY: quick

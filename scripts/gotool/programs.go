@@ -26,10 +26,15 @@ func Build(ctx context.Context, dir string, packages ...string) error {
 
 // copyBuilt copies the program of a package into dir, if it has been built before.
 func copyBuilt(dir, pkg string) error {
-	from, name := os.Getenv(BuiltEnv), path.Base(pkg)
+	from := os.Getenv(BuiltEnv)
 	if from == "" {
 		return nil
 	}
+	return copyPrograms(dir, from, path.Base(pkg))
+}
+
+// copyPrograms copies the program with that name from one folder into dir. "..." stands for all.
+func copyPrograms(dir, from, name string) error {
 	built, err := os.ReadDir(from)
 	if err != nil {
 		return err

@@ -31,8 +31,16 @@ func BuildDaemon(ctx context.Context, program, commit string) error {
 	return buildCommit(ctx, commit, program, "./cmd/urbd")
 }
 
-// BuildPrograms builds the daemon and the tools of a commit into the directory dir.
+// BuiltRelease returns the folder in which "make test" has built the programs of a release, beside the one that BuiltEnv names.
+func BuiltRelease(built, commit string) string { return built + "-" + commit }
+
+// BuildPrograms builds the daemon and the tools of a commit into the directory dir, or copies them from BuiltRelease.
 func BuildPrograms(ctx context.Context, dir, commit string) error {
+	if built := os.Getenv(BuiltEnv); built != "" {
+		if _, err := os.Stat(BuiltRelease(built, commit)); err == nil {
+			return copyPrograms(dir, BuiltRelease(built, commit), "...")
+		}
+	}
 	return buildCommit(ctx, commit, dir+"/", "./cmd/urbd", "./cmd/urbdadm", "./cmd/urbdsetup", "./cmd/urbdmeta")
 }
 

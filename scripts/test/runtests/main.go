@@ -89,6 +89,16 @@ func build(t *tally) error {
 			return err
 		}
 	}
+	for _, commit := range gotool.Upgradable {
+		dir := gotool.BuiltRelease(built, commit)
+		err := os.RemoveAll(dir)
+		if err == nil && gotool.HasCommit(commit) {
+			err = gotool.BuildPrograms(context.Background(), dir, commit)
+		}
+		if err != nil {
+			return err
+		}
+	}
 	return os.Setenv(gotool.BuiltEnv, built)
 }
 

@@ -71,6 +71,7 @@ func (r *run) named(name string) {
 	switch {
 	case name == "unit":
 		r.together("unit-waiting", "unit-pure")
+		r.stage("race")
 	case name == "quick":
 		r.stage("vet")
 		r.together("quick-unit", "quick-sim")

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// Each package is in exactly one of the two stages of unit tests, and slow ones begin first.
+// Each package is in exactly one of the three stages of unit tests, and slow ones begin first.
 func TestPackages(t *testing.T) {
 	all, err := packages(func(string) bool { return true })
 	if err != nil {
@@ -19,7 +19,7 @@ func TestPackages(t *testing.T) {
 		}
 	}
 	for _, pkg := range all {
-		if isWaiting(pkg) == pure.MatchString(pkg) {
+		if in := []bool{isWaiting(pkg), pure.MatchString(pkg), mayRace(pkg)}; len(slices.DeleteFunc(in, func(is bool) bool { return !is })) != 1 {
 			t.Errorf("%s is tested twice, or not at all", pkg)
 		}
 	}

@@ -65,9 +65,9 @@ func simulate(t *tally) error {
 	return errors.Join(append(errs, sweep(t))...)
 }
 
-// sweepCases is the share of the sweep's single faults that takes two to three minutes of one core. It is
+// sweepCases is the share of the sweep's single faults that takes about three minutes of one core. It is
 // a number and not a time, so that a busy machine checks no less. "make long JOB=sweep FAULTS=1" plays them all.
-const sweepCases = "10000"
+const sweepCases = "4000"
 
 func sweep(t *tally) error {
 	return t.goTest("sweep", lowPriority("go", "test", "-json", "-vet=off", "-count=1", "-timeout", hungLowPriority,

@@ -37,7 +37,7 @@ var slow = []string{"replication/sim", "scripts/test/native/cluster", "scripts/t
 // notQuick are the packages that "make quick" leaves out: they build programs, or live lives.
 var notQuick = folders("replication/sim", "scripts/sim/defects", ".*/e2e", "scripts/(bench|test/native(/.*)?|dist/packages|test/shake)")
 
-func isWaiting(pkg string) bool { return !pure.MatchString(pkg) }
+func isWaiting(pkg string) bool { return !pure.MatchString(pkg) && !mayRace(pkg) }
 func mayRace(pkg string) bool   { return !pure.MatchString(pkg) && !oneGoroutine.MatchString(pkg) }
 func isQuick(pkg string) bool   { return !notQuick.MatchString(pkg) }
 
@@ -84,13 +84,16 @@ func (t *tally) testPackages(stage string, c *exec.Cmd, want func(string) bool) 
 	return t.goTest(stage, c)
 }
 
-// unitWaiting and unitPure together run the tests of all packages.
+// unitWaiting, unitPure and race together run the tests of all packages, each once.
 func unitWaiting(t *tally) error {
 	return t.testPackages("unit", command("go", "test", uncached, "-timeout", hung), isWaiting)
 }
 
+// unitPure leaves the sweep to the stage sim, whose cases begin with the same ones. Its priority is a little above that
+// stage's: the tests of replication/sim use only one core, and would otherwise be left to run alone at the end.
 func unitPure(t *tally) error {
-	return t.testPackages("unit", lowPriority("go", "test", uncached, "-timeout", hungLowPriority), pure.MatchString)
+	c := command("nice", "-n", "14", "go", "test", uncached, "-timeout", hungLowPriority, "-skip", "^TestSweep$")
+	return t.testPackages("unit", rarelyCollecting(c), pure.MatchString)
 }
 
 // csi runs the tests of the driver for Kubernetes, which is a module of its own.
