@@ -43,8 +43,11 @@ func TestTwoDisksWithChecksums(t *testing.T) {
 	awaitChecksums(t, alpha, "an empty volume lacks nothing", covers(0))
 	volume := fill(t, c, 12)
 
-	// More blocks rot on beta than a disk may have bad sectors. One block of alpha has lost its checksum by a partial write.
-	const run = 270
+	// Blocks rot on both disks, and one loses its checksum by a partial write.
+	run := 8
+	if *muchDamage {
+		run = 3 * mib / block // That is more than a disk may have bad sectors.
+	}
 	put(t, alpha.Disk(0), rotten(1), 8*block)
 	put(t, beta.Disk(0), bytes.Repeat(rotten(2), run), 5*mib)
 	if err := volume.Do(native.Write, native.FUA, 9*mib, pattern(9*mib, 512)); err != nil {
@@ -53,7 +56,7 @@ func TestTwoDisksWithChecksums(t *testing.T) {
 	scrub(t, beta, r0, 0, "All copies are equal", "that failed a checksum on alpha and beta", "On alpha and beta, 100 % of the blocks", "filled checksums in")
 	diskHas(t, 0, pattern(0, 12*mib), alpha, beta)
 	scrub(t, alpha, "r0 --list-saved -v", 0, "The mends of rotten blocks", "at offset 32768 of volume 0, from alpha", "at offset 5242880 of volume 0, from beta")
-	awaitChecksums(t, beta, "its blocks count as mended", func(c *health.Checksums) bool { return c.Mended > 256 && covers(12*mib)(c) })
+	awaitChecksums(t, beta, "its blocks count as mended", func(c *health.Checksums) bool { return c.Mended == uint64(run) && covers(12*mib)(c) })
 	if log := beta.Daemon().Log(); strings.Contains(log, "to=Failed") {
 		t.Errorf("beta has given its disk up:\n%s", log)
 	}
