@@ -22,8 +22,8 @@ const (
 	sickDigest     = "433277bbfc0e8da6"
 	rotDigest      = "f57d205c8ab27e89"
 	kernelsDigest  = "8807722e639e4be5"
-	sumsDigest     = "0"
-	pairSumsDigest = "0"
+	sumsDigest     = "4a992fa3cb5a09d2"
+	pairSumsDigest = "d422c98c8295dd30"
 	defaultsDigest = "6c64fe3b95e7aa42"
 )
 
