@@ -151,6 +151,7 @@ func (l *life) audit(lost []uint64) {
 		l.ask(checksum.Request{Kind: checksum.Lookup, Off: r.block * blockBytes, Bytes: r.blocks * blockBytes})
 	}
 	l.Cover["sums that a crash has left"] += len(l.sumsSeen)
+	l.auditWithoutGuard(l.used[l.dice.IntN(len(l.used))])
 	lacks := map[uint64]bool{}
 	for off := uint64(0); off < l.plan.Start; off += checksum.RegionBytes {
 		lacks[off/checksum.RegionBytes] = l.ask(checksum.Request{Kind: checksum.Survey, Off: off}).Lacks
@@ -162,6 +163,24 @@ func (l *life) audit(lost []uint64) {
 		if !l.sumsSeen[n] && !lacks[n/regionBlocks] {
 			failf("block %d has lost its sum in a crash, and a survey does not name its region", n)
 		}
+	}
+}
+
+// auditWithoutGuard checks that a program which only reads the disk finds the same sum of a block as a Guard.
+func (l *life) auditWithoutGuard(n uint64) {
+	found, want := checksum.Unknown, checksum.Unknown
+	read := func(block []byte, at uint64) bool {
+		l.disk.read(at, block, true)
+		return true
+	}
+	if page := l.plan.StoredPage(n*blockBytes, read); page != nil {
+		found = checksum.At(page, int(n%pageBlocks))
+	}
+	if l.sumsSeen[n] {
+		want = l.disk.sumOf(n, l.buffer[:])
+	}
+	if found != want {
+		failf("without a Guard block %d has the sum %x, and with one %x", n, found, want)
 	}
 }
 

@@ -136,6 +136,8 @@ func (l *life) judge(r *request, result checksum.Result) {
 		l.judgeRead(r, result)
 	case r.Kind == checksum.FindHole && len(r.hadSums) > 0:
 		failf("block %d has a sum, and is taken for a hole", r.hadSums[0])
+	case r.Kind == checksum.Probe && len(r.hadSums) > 0 && !result.HasAny:
+		failf("block %d has a sum, and a probe finds none", r.hadSums[0])
 	case r.Kind == checksum.Lookup:
 		l.judgeSums(r)
 	case r.Kind == checksum.Write && !r.isOverlaid && !r.isUpset && !l.isStopping:

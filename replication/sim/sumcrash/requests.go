@@ -76,7 +76,7 @@ type request struct {
 var kinds = []checksum.Kind{
 	checksum.Write, checksum.Write, checksum.Write, checksum.Write, checksum.Write, checksum.Write, checksum.Write, checksum.Write,
 	checksum.Read, checksum.Read, checksum.Read, checksum.Read, checksum.Examine, checksum.Learn, checksum.Learn, checksum.FindHole,
-	checksum.Discard, checksum.WriteZeroes, checksum.Clear, checksum.Lookup, checksum.Forget, checksum.Survey,
+	checksum.Discard, checksum.WriteZeroes, checksum.Clear, checksum.Lookup, checksum.Forget, checksum.Survey, checksum.Probe,
 }
 
 // startAny starts a request, often at the place of the last one.
