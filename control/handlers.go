@@ -31,6 +31,7 @@ var handlers = map[genl.Command]handler{
 
 	genl.CmdNewMinor:    {(*request).newMinor, true},
 	genl.CmdDelMinor:    {(*request).delMinor, false},
+	genl.CmdChecksums:   {(*request).checksums, false},
 	genl.CmdAttach:      {(*request).attach, false},
 	genl.CmdChgDiskOpts: {(*request).diskOpts, false},
 	genl.CmdDetach:      {(*request).detach, false},

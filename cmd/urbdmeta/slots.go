@@ -42,6 +42,7 @@ func (c *call) addSlots() error {
 			return err
 		}
 	}
+	hadSums := f.Super.Seal.IsDrawn()
 	f, err = f.AddSlots(slots, c.dev.size)
 	if room, ok := errors.AsType[*mdfile.NoRoomError](err); ok {
 		return fail(exitFailed, refusal.Because("%s has no room for %d bitmap slots. Nothing was changed.", c.device, slots).
@@ -52,5 +53,8 @@ func (c *call) addSlots() error {
 	}
 	c.note(f)
 	fmt.Fprintf(c.stdout, "The meta data on %s now have %d bitmap slots instead of %d.\n", c.device, slots, had)
+	if _, fit := mdfile.SumsArea(md.V09, f.Layout, mdfile.Needs{Used: f.Super.EffectiveSize}); hadSums && !fit {
+		fmt.Fprintln(c.stdout, "They have taken room from the checksums, so the disk goes without those until it has grown.")
+	}
 	return nil
 }

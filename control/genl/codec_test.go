@@ -22,7 +22,7 @@ func allSets() []Set {
 		new(ForgetPeerParms), new(PeerDeviceConf), new(PathParms), new(ConnectParms), new(PathInfo),
 		new(RenameResourceParms), new(RenameResourceInfo), new(InvalPeerParms), new(SuspendIOParms),
 		new(DeviceLatency), new(PeerDeviceLatency), new(ServiceParms),
-		new(ResourceFacts), new(DeviceFacts), new(ConnectionFacts), new(PeerDeviceFacts), new(ScrubParms), new(RestoreParms),
+		new(ResourceFacts), new(DeviceFacts), new(ConnectionFacts), new(PeerDeviceFacts), new(ScrubParms), new(RestoreParms), new(ChecksumsParms),
 	}
 }
 

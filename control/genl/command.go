@@ -62,6 +62,7 @@ const (
 	CmdRestore        Command = 133 // urbd's own: notes that a restore begins or is over
 
 	CmdTellService Command = 134 // urbd's own: sends the note of a promoter to the peers
+	CmdChecksums   Command = 135 // urbd's own: adds, forgets or removes the checksums of a disk
 )
 
 // Need says what the context of a request must name.
@@ -147,6 +148,7 @@ var commands = [...]commandInfo{
 	CmdGetScrubs:         {"GET_SCRUBS", KindQuery, NeedResource},
 	CmdConfirmPrimary:    {"CONFIRM_PRIMARY", KindDump, NeedNothing},
 	CmdRestore:           {"RESTORE", KindChange, NeedResource},
+	CmdChecksums:         {"CHECKSUMS", KindChange, NeedMinor},
 }
 
 func (c Command) info() commandInfo {

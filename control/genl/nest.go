@@ -51,6 +51,7 @@ const (
 	NestScrubParms        Nest = 70
 	NestRestoreParms      Nest = 71
 	NestServiceParms      Nest = 72
+	NestChecksumsParms    Nest = 73
 )
 
 var nestNames = [...]string{
@@ -96,6 +97,7 @@ var nestNames = [...]string{
 	NestScrubParms:           "scrub_parms",
 	NestRestoreParms:         "restore_parms",
 	NestServiceParms:         "service_parms",
+	NestChecksumsParms:       "checksums_parms",
 }
 
 func (n Nest) known() bool { return int(n) < len(nestNames) && nestNames[n] != "" }

@@ -39,6 +39,7 @@ func (r *resource) startSums(e *engine.Engine, v *volume, b *bind.Backing, plan 
 	}
 	b.Sums = plan
 	r.noteSums(v, plan.Area.Start)
+	b.Data.NoteWritesBelow(plan.Area.Start)
 	if plan.IsNew {
 		r.log.Info().Uint32("volume", v.number).Msg("the checksums of the disk begin anew")
 	}
@@ -55,6 +56,7 @@ func (r *resource) stopSums(v *volume, b *bind.Backing, seal md.Seal) control.Re
 	}
 	b.Sums = nil
 	r.noteSums(v, 0)
+	b.Data.NoteWritesBelow(0)
 	return control.OK()
 }
 

@@ -8,13 +8,21 @@ import "sync/atomic"
 type recentWrites struct {
 	at    [16]atomic.Uint64
 	count atomic.Uint64
+	end   atomic.Uint64 // If it is not 0, writes from this byte on are left out.
 }
 
 func (r *recentWrites) add(off uint64) {
+	if end := r.end.Load(); end != 0 && off >= end {
+		return
+	}
 	n := r.count.Load()
 	r.at[n%uint64(len(r.at))].Store(off)
 	r.count.Store(n + 1)
 }
+
+// NoteWritesBelow keeps the writes from a byte on out of RecentWrites, or with 0 none. Checksums are written last before a
+// detach, and would push out all writes of data.
+func (f *File) NoteWritesBelow(end uint64) { f.recent.end.Store(end) }
 
 // RecentWrites returns the bytes at which the latest few calls of Device.Write began, the newest first. While a Device
 // uses the file, their order may be wrong.

@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -21,6 +22,8 @@ const (
 	r0    = native.Resource
 	block = 4096
 	mib   = 1 << 20
+
+	patience = time.Minute
 )
 
 func must(t *testing.T, err error) {

@@ -89,12 +89,6 @@ func NewSums(area checksum.Area, seal md.Seal) *checksum.Plan {
 	return &checksum.Plan{Area: area, Label: checksum.Label{Seal: uint64(seal)}, IsNew: true}
 }
 
-// WantsSums reports whether the disk has checksums, or gets them as soon as it has the room.
-func (f *File) WantsSums() bool {
-	_, _, hasLabel := f.label(f.Super.EffectiveSize)
-	return f.Super.Seal != md.NoSeal || hasLabel && f.Super.EffectiveSize != 0
-}
-
 // label reads the label, if its area lies beyond a volume of the given size. A label that cannot be read counts as none.
 // Meta data of version 8 may have one too, from before their conversion.
 func (f *File) label(size unit.Sector) (area checksum.Area, label checksum.Label, ok bool) {
@@ -126,3 +120,19 @@ func (f *File) EraseLabel(size unit.Sector) error {
 
 // eraseAnyLabel is for fresh meta data, which must not inherit the checksums of earlier ones.
 func (f *File) eraseAnyLabel() error { return f.EraseLabel(f.Super.EffectiveSize) }
+
+// CapacityForSums returns the bytes of the smallest device, from s.Capacity on, on which internal meta data of that shape
+// and checksums leave the given size for data. An error is that of a shape which has no layout.
+func CapacityForSums(s md.Shape, size unit.Sector) (uint64, error) {
+	for {
+		l, err := s.Layout()
+		if err != nil {
+			return 0, err
+		}
+		area, _ := SumsArea(md.V09, l, Needs{})
+		if area.Start >= size.Bytes() {
+			return s.Capacity, nil
+		}
+		s.Capacity += (size.Bytes() - area.Start + md.BlockSize - 1) &^ (md.BlockSize - 1) // The larger meta data may take a part of it.
+	}
+}

@@ -45,6 +45,7 @@ var tasks = []task{
 	}},
 	{"Check and repair", []summary{
 		{"scrub", "Compare all copies, and mend them."},
+		{"checksums", "Show or add the checksums that find rotten blocks."},
 		{"verify", "Compare this node's disk with that of a peer."},
 		{"split-brain", "Show a split brain, or repair it."},
 		{"split-brain-image", "Build an image of the side that a repair has discarded."},

@@ -29,6 +29,7 @@ var testedElsewhere = map[string][]string{
 	"split-brain": {features + "provision/e2e/splitbrain_test.go", "TestSplitBrain_Pair", "TestSplitBrain_ThreeDisksWithoutSSH"},
 	"apply":       {features + "provision/e2e/apply_test.go", "TestApply_Refusals", "TestApply_LostNodes"},
 	"destroy":     {features + "provision/e2e/apply_test.go", "TestApply_Refusals", "TestDestroy"},
+	"checksums":   {features + "checksums/e2e/verb_test.go", "TestAddForgetAndRemove", "TestAddForgetAndRemove"},
 	"scrub":       {features + "scrub/e2e/scrub_test.go", "TestMistakes", "TestGoesOnWhereItWasInterrupted"},
 
 	"service":      serviceTests,

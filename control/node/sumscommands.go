@@ -1,0 +1,146 @@
+package node
+
+import (
+	"context"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/control/node/bind"
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/md"
+	"github.com/urbd/urbd/replication/md/mdfile"
+)
+
+// This file carries out "urbdadm checksums" with the steps of sums.go.
+
+// ChangeChecksums answers genl.CmdChecksums.
+func (n *Node) ChangeChecksums(ctx context.Context, minor uint32, change genl.ChecksumsChange) control.Result {
+	return n.changeVolume(ctx, minor, func(r *resource, v *volume) control.Result {
+		b := r.backingOf(v)
+		switch {
+		case b == nil:
+			return control.Code(genl.ErrNoDisk)
+		case change == genl.ChecksumsAdd:
+			return r.addSums(v, b)
+		case change == genl.ChecksumsForget:
+			return r.forgetSums(v, b)
+		case change == genl.ChecksumsRemove:
+			return r.removeSums(v, b)
+		}
+		_, res := r.measureForSums(v, b)
+		return res
+	})
+}
+
+func succeedWith(text string) control.Result {
+	res := control.OK()
+	res.Info = []string{text}
+	return res
+}
+
+// measureForSums returns what the disk would offer with checksums, or says why it cannot have them as it is.
+func (r *resource) measureForSums(v *volume, b *bind.Backing) (*replication.Capacity, control.Result) {
+	if why := b.WhyNoSums(); why != "" {
+		return nil, control.Fail(genl.ErrInvalidRequest, "%s cannot keep checksums, because %s.", b.Data.Path(), why)
+	}
+	needs := r.needsOf(v)
+	k, err := b.Capacity(b.MD.Super.Ring, needs)
+	if err != nil {
+		return nil, openFailed(err)
+	}
+	area, fits := mdfile.SumsArea(md.V09, k.Layout, needs)
+	if fits {
+		return k, control.OK()
+	}
+	size, has := needs.Used, uint64(b.Data.Size())
+	for _, asked := range needs.Asked {
+		size = max(size, min(asked, k.Layout.MaxData))
+	}
+	enough, err := mdfile.CapacityForSums(b.MD.Super.Shape(md.Internal, has), size)
+	if err != nil {
+		return nil, openFailed(err)
+	}
+	const mib = 1 << 20
+	return nil, control.Fail(genl.ErrDiskTooSmall, "%s has no room for checksums. Grow it by %d MiB, as with 'lvextend -L +%[2]dM'. "+
+		"Or shrink the data to %d KiB, and then the volume with 'urbdadm resize %s --size=%[3]dK'.",
+		b.Data.Path(), (enough-has+mib-1)/mib, area.Start>>10, r.volumeName(v.number))
+}
+
+// addSums gives a disk checksums. A disk without the room notes the wish, so that the volume does not take the room
+// that the administrator is about to make.
+func (r *resource) addSums(v *volume, b *bind.Backing) control.Result {
+	if b.Sums != nil {
+		return succeedWith("The disk keeps checksums already.")
+	}
+	k, res := r.measureForSums(v, b)
+	if !res.Succeeded() && res.Code != genl.ErrDiskTooSmall {
+		return res
+	}
+	if stored := r.storeSeal(v, b, md.SealWanted, 0); !stored.Succeeded() {
+		return stored
+	}
+	if k == nil {
+		res.Info = append(res.Info, "Then repeat the command. From now on, new room on this disk goes to its checksums first.")
+		return res
+	}
+	if k.Layout != b.MD.Layout {
+		res = r.moveMetaData(v, b, k)
+	}
+	if resumed := r.resumeSums(v, b); res.Succeeded() {
+		res = resumed
+	}
+	switch {
+	case !res.Succeeded():
+		return res
+	case b.Sums == nil:
+		return control.Fail(genl.ErrDiskTooSmall, "The volume has grown meanwhile. Repeat the command.")
+	}
+	return succeedWith("The disk keeps checksums now. A block gets one when it is written, or when a scrub finds its copies equal.")
+}
+
+// moveMetaData moves the meta data to the end of a disk that has grown. The volume keeps its size, so it may be in use on
+// any kernel.
+func (r *resource) moveMetaData(v *volume, b *bind.Backing, k *replication.Capacity) control.Result {
+	k.MaxSize = r.needsOf(v).Used
+	if res := r.command(r.life, &replication.Command{Kind: replication.CmdResize, Vol: int(v.number), Capacity: k, IsTrial: true}); !res.Succeeded() {
+		return res
+	}
+	res := r.command(r.life, &replication.Command{Kind: replication.CmdResize, Vol: int(v.number), Capacity: k, Asked: true})
+	if res.Succeeded() || r.hasMetaDataAt(v, k) {
+		b.Adopt(k)
+		r.noteSize(v, b)
+	}
+	return res
+}
+
+func (r *resource) forgetSums(v *volume, b *bind.Backing) control.Result {
+	if b.Sums == nil {
+		return succeedWith("The disk keeps no checksums.")
+	}
+	res := r.stopSums(v, b, md.SealWanted)
+	if res.Succeeded() {
+		res = r.resumeSums(v, b)
+	}
+	if !res.Succeeded() {
+		return res
+	}
+	return succeedWith("The disk has forgotten all its checksums. A block gets a new one when it is written, or when a scrub finds its copies equal.")
+}
+
+// removeSums takes the seal away last, because the next attach would bring checksums back for a label alone.
+func (r *resource) removeSums(v *volume, b *bind.Backing) control.Result {
+	if b.MD.Super.Seal == md.NoSeal {
+		return succeedWith("The disk keeps no checksums.")
+	}
+	if res := r.stopSums(v, b, md.SealWanted); !res.Succeeded() {
+		return res
+	}
+	if err := b.MD.EraseLabel(r.needsOf(v).Used); err != nil {
+		return control.Fail(genl.ErrIOMDDisk, "erase the label of the checksums: %v", err)
+	}
+	if res := r.storeSeal(v, b, md.NoSeal, b.MD.Layout.MaxData); !res.Succeeded() {
+		return res
+	}
+	r.log.Info().Uint32("volume", v.number).Msg("the checksums of the disk were removed")
+	return succeedWith("The disk keeps no checksums any more. Once no disk does, the volume grows over their room.")
+}

@@ -1,0 +1,73 @@
+package md
+
+import (
+	"bytes"
+	"encoding/hex"
+	"hash/crc32"
+	"slices"
+	"testing"
+)
+
+func sealed(t *testing.T) (Superblock, []byte) {
+	t.Helper()
+	sb, err := New(V09, DefaultShape(Internal, 1<<30, 1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	sb.Seal, sb.LastUsedByUrbd = 0x8123456789abcdef, true
+	copy(sb.Findings[:], "\xc1\x05\x02\x02")
+	block := make([]byte, BlockSize)
+	sb.Encode(block)
+	return sb, block
+}
+
+func reservedBytes(block []byte) (all []byte) {
+	for node := range MaxNodes {
+		all = append(all, reservedOfPeer(block, node)...)
+	}
+	return all
+}
+
+// These bytes are on disks, so they must never change.
+func TestGoldenSeal(t *testing.T) {
+	sb, block := sealed(t)
+	head, _ := hex.DecodeString("8123456789abcdefc1050202")
+	tail, _ := hex.DecodeString("e831e735")
+	if got, want := reservedBytes(block), slices.Concat(head, make([]byte, 240), tail); !bytes.Equal(got, want) {
+		t.Errorf("the reserved bytes are %x, want %x", got, want)
+	}
+	if got, err := Decode(block); err != nil || got != sb {
+		t.Errorf("decoded %+v, %v", got, err)
+	}
+	if all := reservedBytes(block); be.Uint32(all[252:]) == max(crc32.ChecksumIEEE(all[:252]), 1) {
+		t.Error("urbd 0.4 would take the seal for findings")
+	}
+}
+
+func TestSealIsLostWithAnyReservedByte(t *testing.T) {
+	_, block := sealed(t)
+	for node := range MaxNodes {
+		for i := range peerReservedBytes {
+			reservedOfPeer(block, node)[i] ^= 1
+			if got, err := Decode(block); err != nil || got.Seal != NoSeal || got.Findings != (Findings{}) {
+				t.Fatalf("byte %d of record %d: seal %x, findings %x, %v", i, node, got.Seal, got.Findings, err)
+			}
+			reservedOfPeer(block, node)[i] ^= 1
+		}
+	}
+}
+
+func TestSealAndFindingsShareTheRoom(t *testing.T) {
+	sb, block := sealed(t)
+	room := sb.RoomForFindings()
+	copy(room, bytes.Repeat([]byte{0xff}, len(room)))
+	sb.Encode(block)
+	if got, _ := Decode(block); got != sb {
+		t.Errorf("findings that fill their room are decoded as %x, with the seal %x", got.Findings, got.Seal)
+	}
+	sb.Findings[len(room)] = 1 // They are from before the seal.
+	sb.Encode(block)
+	if got, _ := Decode(block); got.Seal != sb.Seal || got.Findings != (Findings{}) || !got.LastUsedByUrbd {
+		t.Errorf("findings that do not fit are decoded as %x, with the seal %x", got.Findings, got.Seal)
+	}
+}
