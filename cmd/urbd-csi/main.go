@@ -31,6 +31,7 @@ import (
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/link"
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
 	"github.com/urbd/urbd/internal/cli/build"
+	"github.com/urbd/urbd/internal/pause"
 	witnesslink "github.com/urbd/urbd/internal/witness/link"
 )
 
@@ -42,6 +43,10 @@ const (
 	defaultPort   = 9944
 
 	exitUsage = 2
+
+	// comebackPatience is how long the sidecars stay after a term. A slow API server ends terms that the same controller
+	// takes up again, and the kubelet waits longer before each new start of a sidecar.
+	comebackPatience = 20 * time.Second
 
 	// stopNoticeEnv names the file that tells an agent or a daemon that the kubelet stops it, and not a shutdown.
 	stopNoticeEnv = "URBD_STOP_NOTICE"
@@ -188,7 +193,7 @@ func controllerCommand(flags *flag.FlagSet) func(context.Context) error {
 }
 
 // runController serves the sidecars. They wait while Probe says that this controller does not lead, and start anew when
-// their connection ends with its term.
+// their connection ends after its term.
 func runController(ctx context.Context, c *controller.Controller, socket string, log zerolog.Logger, compete func(context.Context, func(context.Context))) error {
 	deposed := make(chan struct{}, 1)
 	all, ctx := errgroup.WithContext(ctx)
@@ -205,12 +210,14 @@ func runController(ctx context.Context, c *controller.Controller, socket string,
 		for err == nil && ctx.Err() == nil {
 			serving, stop := context.WithCancel(ctx)
 			go func() {
-				select {
-				case <-deposed:
-					log.Info().Msg("this controller does not lead any more")
-				case <-serving.Done():
+				defer stop()
+				for isLeader := true; isLeader; isLeader = pause.For(serving, comebackPatience) == nil && c.IsLeader() {
+					select {
+					case <-deposed:
+						log.Info().Msg("this controller does not lead any more")
+					case <-serving.Done():
+					}
 				}
-				stop()
 			}()
 			err = serveCSI(serving, socket, log, c.IsLeader, func(s *grpc.Server) { csi.RegisterControllerServer(s, controller.Service{Controller: c}) })
 			stop()
