@@ -63,7 +63,10 @@ func checkSame(v *volume.Volume, w decide.World, wanted *volume.Volume, size *cs
 
 // needsOtherMembers reports whether a volume that no pod has had waits for a node that is gone, or has another address.
 func needsOtherMembers(v *volume.Volume, w decide.World) bool {
-	isGone := func(m volume.Member) bool { return !w.Answers(m.Node) && (w[m.Node] == nil || !w[m.Node].Refuses) }
+	isGone := func(m volume.Member) bool { // One missed report must not end hours of zeroing.
+		n := w[m.Node]
+		return n == nil || n.Report == nil && !n.Refuses && (n.Topology == "" || n.SilentFor > silenceLimit)
+	}
 	return w.IsUnused(v) && (len(v.Members) == 0 || slices.ContainsFunc(v.Members, w.HasMoved) || slices.ContainsFunc(v.Members, isGone))
 }
 

@@ -17,9 +17,10 @@ const reportLimit = 3 * time.Second
 
 // answer is what an agent has said to a question, or why it has not.
 type answer struct {
-	asked  time.Time
-	report *volume.Report
-	err    error
+	asked   time.Time
+	report  *volume.Report
+	err     error
+	failing time.Time // Since when there is no report.
 }
 
 func (c *Controller) target(n *decide.Node) link.Target {
@@ -38,9 +39,11 @@ func (c *Controller) ask(n *decide.Node) {
 	if before.asked.After(a.asked) {
 		return
 	}
-	if c.heard[n.Name] = a; a.err != nil && before.err == nil {
+	if a.failing = before.failing; a.err != nil && before.err == nil {
+		a.failing = a.asked
 		c.log.Warn().Str("node", n.Name).Err(a.err).Msg("the agent does not answer")
 	}
+	c.heard[n.Name] = a
 }
 
 // world returns the last word of each node.
@@ -52,7 +55,7 @@ func (c *Controller) world() decide.World {
 	for _, n := range nodes {
 		a := c.heard[n.Name]
 		if n.Report, n.Refuses = a.report, errors.Is(a.err, syscall.ECONNREFUSED); a.err != nil {
-			n.Silence = a.err.Error()
+			n.Silence, n.SilentFor = a.err.Error(), time.Since(a.failing)
 		}
 		w[n.Name] = &n
 	}

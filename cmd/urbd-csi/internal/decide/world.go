@@ -15,6 +15,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
 )
@@ -30,8 +31,9 @@ type Node struct {
 
 	Report *volume.Report // It is nil if the agent does not answer.
 	// Refuses says that the machine lives, and that no agent listens there. That is so while its pod is replaced.
-	Refuses bool
-	Silence string // Why Report is nil.
+	Refuses   bool
+	Silence   string // Why Report is nil.
+	SilentFor time.Duration
 }
 
 // World has the nodes by their names.
