@@ -67,7 +67,7 @@ upgrade() {
 	local before
 	lives() { kubectl get pods -o 'jsonpath={.items[*].metadata.uid} {..restartCount}'; }
 	before=$(lives)
-	quiet helm upgrade urbd "$RIG/scripts/dist/chart" -n urbd --reuse-values --set image.tag=next || fail "the upgrade: $(story)"
+	helm upgrade urbd "$RIG/scripts/dist/chart" -n urbd --reuse-values --set image.tag=next >/dev/null || fail "the upgrade: $(story)"
 	rolled_out
 	healthy
 	[ "$(lives)" = "$before" ] || fail "the upgrade has ended a pod: $(story)"
@@ -83,7 +83,7 @@ class() {
 		allowVolumeExpansion: true, parameters: {$2}}" || fail "the class $1"
 }
 
-# writers NAME COUNT [CLASS]: a StatefulSet whose pods append numbered records to a file of their volume. A record is
+# writers NAME COUNT [CLASS]: a StatefulSet whose pods append a numbered record to a file each $PACE seconds. A record is
 # noted in $RIG/answered/POD, with its node, only after its flush has been answered. Two seconds after SIGTERM a pod writes
 # the file "last", and does not flush it.
 writers() {
@@ -97,7 +97,7 @@ writers() {
 		    containers: [{name: writer, image: "localhost/busybox:rig",
 		      env: [{name: NODE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}],
 		      command: [sh, -c, 'touch /data/log && i=\$(wc -l </data/log) || exit; trap "sleep 2; echo \$NODE >/data/last; exit" TERM;
-		        while i=\$((i + 1)); echo \$i \$NODE >>/data/log && sync /data/log /data; do echo \$i \$NODE >>/answered/\$HOSTNAME; sleep 0.2; done'],
+		        while i=\$((i + 1)); echo \$i \$NODE >>/data/log && sync /data/log /data; do echo \$i \$NODE >>/answered/\$HOSTNAME; sleep ${PACE:-0.2}; done'],
 		      volumeMounts: [{name: data, mountPath: /data}, {name: answered, mountPath: /answered}]}],
 		    volumes: [{name: answered, hostPath: {path: $RIG/answered}}]}}}}
 	END
