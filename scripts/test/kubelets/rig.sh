@@ -91,7 +91,7 @@ api_server() {
 		>>"$RIG/apiserver.log" 2>&1 &
 	echo $! >"$RIG/apiserver.pid"
 	disown
-	await quiet curl -fs --cacert "$RIG/api.crt" https://10.9.0.254/readyz || fail "no API server: $(tail -1 "$RIG/apiserver.log")"
+	PATIENCE=300 await quiet curl -fs --cacert "$RIG/api.crt" https://10.9.0.254/readyz || fail "no API server: $(tail -1 "$RIG/apiserver.log")"
 }
 
 # image NAME FOLDER [COMMAND]: makes the image localhost/NAME:rig. Nodes import it at their first boot.
