@@ -6,6 +6,10 @@ package replication
 // are stable when they are answered, and the flush has nothing to do. But FUA makes each of those writes slower by about
 // a flush of the disk. So it pays where the link is slow or the disks flush quickly, and always for a single write. No
 // promise depends on the guess, because FUA only makes more data stable.
+//
+// FUA also pays beside other writers on a disk that does one thing at a time. They then wait for one flush together, and
+// leave the disk to it. Without FUA their next writes are queued before that flush. This shows only if all of them get FUA,
+// so it is always tried on all writes of a round.
 
 // flushHabit decides whether writes get FUA, from how long requests have lately taken with and without it.
 type flushHabit struct {
@@ -27,7 +31,11 @@ const (
 	habitAfter = 4  // So many flushes in a row establish the habit.
 	mostRounds = 32 // An application that has stopped flushing gets FUA for no more rounds than these.
 
-	// The way that is not in use is measured anew after so many flushes, because disks and links change. It costs one write
+	// A commit that has begun with FUA goes on with it for so many more rounds than would pay. A single write without FUA
+	// gives the flush all its work, and beside other writers a commit often sees one round of theirs more than the last.
+	spareRounds = 2
+
+	// The way that is not in use is measured anew after so many flushes, because disks and links change. It costs one round
 	// to try FUA, and habitAfter round trips to try the other way.
 	triesFUAEvery   = 32
 	triesPlainEvery = 256
@@ -41,11 +49,20 @@ func (h *flushHabit) predictsFlush(r *Request) bool {
 	case r.op == OpRead || r.fua:
 	case r.op == OpWrite:
 		h.writes = min(h.writes+1, 2)
-		return h.streak == habitAfter && (h.writes == 1 || h.withFUA != 0 && h.pays(h.rounds+1))
+		return h.streak == habitAfter && h.goesOn()
 	default: // No ack says that a discard is stable, so the next flush has work in any case.
 		h.writes, h.rounds = 2, mostRounds+1
 	}
 	return false
+}
+
+// goesOn reports whether the commit that is under way still gets FUA. A try ends after the spare rounds even if none of its
+// writes could be measured.
+func (h *flushHabit) goesOn() bool {
+	if h.rounds < spareRounds {
+		return h.pays(1)
+	}
+	return h.writes == 1 || h.withFUA != 0 && h.rounds < mostRounds && h.pays(h.rounds+1-spareRounds)
 }
 
 func (h *flushHabit) noteFlush() {
@@ -77,25 +94,25 @@ func (h *flushHabit) answered(r *Request, now int64) {
 	took := now - r.start
 	switch {
 	case r.op == OpFlush:
-		h.flush = average(h.flush, took)
+		h.flush = average(h.flush, took, 2) // A commit has many writes, but only one flush to learn from.
 		h.rounds, h.roundBegan = 0, now
 	case r.op == OpWrite:
 		if r.start >= h.roundBegan && h.writes > 0 {
 			h.rounds, h.roundBegan = h.rounds+1, now
 		}
 		if r.ticket == 0 && r.fua {
-			h.withFUA = average(h.withFUA, took)
+			h.withFUA = average(h.withFUA, took, 8)
 		} else if r.ticket == 0 {
-			h.plain = average(h.plain, took)
+			h.plain = average(h.plain, took, 8)
 		}
 	}
 }
 
-// average moves an average toward a sample. A request that has taken no time had nothing to do, and does not count.
-// One that was held up counts as if it had taken only a few times as long as usual.
-func average(mean, sample int64) int64 {
+// average moves an average toward a sample, by one part in inertia. A request that has taken no time had nothing to do,
+// and does not count. One that was held up counts as if it had taken only a few times as long as usual.
+func average(mean, sample, inertia int64) int64 {
 	if mean == 0 || sample == 0 {
 		return max(mean, sample)
 	}
-	return mean + (min(sample, 4*mean)-mean)/8
+	return mean + (min(sample, 4*mean)-mean)/inertia
 }
