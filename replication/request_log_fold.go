@@ -17,33 +17,42 @@ const (
 	epochLongest = 5e9 // In ns. It is limited because a lost connection costs a resync of all that the epoch wrote.
 )
 
-// foldEpoch folds the open epoch when it has grown or its time is up. If that removed any writes, the epoch
-// gets more time.
+// foldEpoch folds the open epoch when it has grown or its time is up. If that removed any writes, or a write
+// is still on its way, the epoch gets more time. Large writes on a slow link are so few that there may be none to fold.
 func (c *Core) foldEpoch() {
 	e := &c.epoch
 	if e.until == 0 || e.writes < e.unfolded+foldEvery && c.now < e.until {
 		return
 	}
-	before := e.writes
+	before, isBusy := e.writes, false
 	if !c.isCluster() && len(c.waiters) == 0 {
 		c.tl.walk(func(r *Request) bool {
-			if p := r.dev.onlyPeer(); p != nil && p.mayFold(r) {
+			switch p := r.dev.onlyPeer(); {
+			case p == nil:
+			case p.mayFold(r):
 				p.fold(r) // This frees r or a request that the walk has already passed.
+			case !r.done && r.net[p.conn.idx]&expWriteAck != 0 && p.mayProlongEpochFor(r):
+				isBusy = true
 			}
 			return true
 		})
 	}
 	e.unfolded = e.writes
-	if e.writes < before {
+	if e.writes < before || isBusy {
 		e.until = min(c.now+epochLife, e.began+epochLongest)
 	}
 }
 
 // mayFold reports whether a write waits only for its barrier ack, and may be folded.
 func (p *PeerDevice) mayFold(r *Request) bool {
+	return r.done && r.local&localOK != 0 && r.net[p.conn.idx]&^ackedStable == netSent|netOK|expWriteAck|expBarrAck && p.mayProlongEpochFor(r)
+}
+
+// mayProlongEpochFor reports whether a request is a write of the open epoch, in a healthy pair of urbd nodes whose
+// activity log has room.
+func (p *PeerDevice) mayProlongEpochFor(r *Request) bool {
 	d := p.dev
-	return r.done && r.op == OpWrite && r.epoch == d.c.epoch.number && r.inAL && r.local&localOK != 0 &&
-		r.net[p.conn.idx]&^ackedStable == netSent|netOK|expWriteAck|expBarrAck && p.conn.isUrbdPair() && p.conn.net.MaxEpochSize > foldEvery &&
+	return r.op == OpWrite && r.epoch == d.c.epoch.number && r.inAL && p.conn.isUrbdPair() && p.conn.net.MaxEpochSize > foldEvery &&
 		p.repl == state.Established && p.disk == state.UpToDate && d.disk == state.UpToDate &&
 		d.mustFlush() && d.store.ExtentsHeld() <= d.store.LogSlots()/2
 }

@@ -52,3 +52,17 @@ func TestFoldedEpochEnds(t *testing.T) {
 		})
 	}
 }
+
+// Writes that take longer than an epoch's life leave nothing to fold. The peer still need not flush between them.
+func TestSlowStreamKeepsItsEpoch(t *testing.T) {
+	play(t, 2, func(s *stage) {
+		s.primary(nA)
+		flushes := hardware{150 * millisecond, millisecond, millisecond}.use(s)
+		a := s.runs(nA, 0, "w")
+		s.Run(4 * Second)
+		s.expect(a.commits > 20 && flushes[nB] == 0, "the peer has flushed %d times for %d writes", flushes[nB], a.commits)
+		a.stops = true
+		s.Run(Second)
+		s.expect(flushes[nB] == 1, "the peer has flushed %d times after the last write", flushes[nB])
+	})
+}
