@@ -3,6 +3,7 @@ package replication
 import (
 	"math"
 
+	"github.com/urbd/urbd/replication/actlog"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/transport/wire"
 )
@@ -21,6 +22,9 @@ const (
 
 	smallestTurn = unit.SectorsPerExtent
 	largestTurn  = 256 * smallestTurn
+
+	// One transaction of the activity log brings in this much. A larger turn is a multiple, so that no transaction is half empty.
+	transactionTurn = actlog.MaxUpdates * smallestTurn
 
 	// A turn is meant to take sharedTurn ns beside other requests, and loneTurn ns if none has come for that long.
 	sharedTurn = 1e8
@@ -113,14 +117,18 @@ func (d *Device) endPiece(r *Request) (goesOn bool) {
 	return true
 }
 
-// endTurn sizes the next turn by this one. Beside other requests it then leaves the disks to those for as long as it took.
+// endTurn sizes the next turn by this one. If other requests have come since the end of the last turn, it then leaves the
+// disks to those for as long as it took.
 func (d *Device) endTurn() {
 	t, now := &d.turns, d.c.now
 	took, aim := now-t.began, int64(loneTurn)
-	t.ended, d.c.mayProceed = now, true
 	if t.otherCameAt != 0 && now-t.otherCameAt < took+loneTurn {
-		aim, t.restUntil = sharedTurn, now+min(took, loneTurn)
+		aim = sharedTurn
+		if t.otherCameAt >= t.ended {
+			t.restUntil = now + min(took, loneTurn)
+		}
 	}
+	t.ended, d.c.mayProceed = now, true
 	if t.size == smallestTurn || took < t.overhead {
 		t.overhead = took
 	}
@@ -134,6 +142,9 @@ func (d *Device) endTurn() {
 		t.size = min(t.size, unit.Sector(d.store.LogSlots()/2)*unit.SectorsPerExtent)
 	}
 	t.size = min(max(t.size, smallestTurn), largestTurn)
+	if t.size > transactionTurn {
+		t.size -= t.size % transactionTurn
+	}
 }
 
 // turnTimer ends the pause between two turns. It returns the next deadline, or 0.

@@ -83,3 +83,15 @@ func TestRangesMeetFaults(t *testing.T) {
 		})
 	}
 }
+
+// A request that came shortly before, as when mkfs looks for a signature, keeps the turns short but causes no pauses.
+func TestRangesPauseOnlyForWhoIsThere(t *testing.T) {
+	playUnmended(t, 2, func(s *stage) {
+		s.primary(nA)
+		s.crawls(nA)
+		s.write(nA, 0, 1)
+		began := s.now
+		s.Wait(60*Second, "both ranges", s.trims(nA, replication.OpDiscard))
+		s.expect(s.now-began < Second*5/4, "the disk needs a second, and the ranges have taken %d ns", s.now-began)
+	}, trimmed)
+}
