@@ -90,14 +90,16 @@ func (d *Device) leavesRoomForOtherPrimary(extents int) bool {
 
 // alCommitted submits the requests whose extents have now reached the log on disk.
 func (d *Device) alCommitted() {
-	durable := d.store.Logged()
+	durable, writes := d.store.Logged(), 0
 	d.alWait.filter(d.c, func(r *Request) bool {
 		if r.ticket > durable {
 			return true
 		}
+		writes++
 		d.submitAfterLog(r)
 		return false
 	})
+	d.gather.transactionEnded(d.c.now, writes)
 	d.c.mayProceed = true
 }
 
