@@ -20,6 +20,8 @@ type row struct {
 	outside     bool // It writes outside the activity log.
 	counted     bool // Its sequential waits are counted, too.
 	slowdown    int  // The least, because the lab cannot carry the full rate of a stream.
+	slower      int  // If it is not 0, it multiplies the slowdown. The lab would take longer for many requests than their waits.
+	ops         int  // If it is not 0, so many ops are measured however long they take.
 
 	// run takes the place of op. It calls measured around what counts, which returns the number of ops.
 	run func(p *player, measured func(func() (ops float64, err error)) error) error
@@ -37,8 +39,8 @@ var rows = []row{
 	{name: "protocol-a", title: "4 KiB write under protocol A", op: (*player).write, protocolA: true},
 	{name: "miss", title: "write that misses the activity log", op: (*player).miss, outside: true, counted: true},
 	{name: "miss-cluster", title: "the same with three nodes", op: (*player).miss, outside: true, cluster: true, counted: true},
-	{name: "scatter", title: "32 random writes at once, outside the log", op: (*player).miss, outside: true, depth: 32},
-	{name: "stream", title: "sequential stream", op: (*player).stream, outside: true, bytes: streamBytes, depth: 4, slowdown: 10},
+	{name: "scatter", title: "32 random writes at once, outside the log", op: (*player).miss, outside: true, depth: 32, slower: 4, ops: 12 * 32},
+	{name: "stream", title: "sequential stream", op: (*player).stream, outside: true, bytes: streamBytes, depth: 4, slowdown: 10, ops: streamOps},
 	{name: "pgbench", title: "`pgbench` on ext4, 4 clients", run: (*player).pgbench},
 	{name: "discard", title: "discard of 1 TiB, as by `mkfs` or `fstrim`", run: (*player).discard, perTiB: true},
 }
@@ -48,6 +50,7 @@ const (
 	extentBytes = 4 << 20
 	blockBytes  = 4 << 10
 	streamBytes = 1 << 20
+	streamOps   = 160 // They cross so many extents that the log is written several times.
 
 	firstHot     = 128 // What comes before is pgbench's.
 	hotExtents   = 4   // They are in the log.
@@ -100,9 +103,10 @@ func (p *player) stream() error {
 }
 
 // discard asks for ever larger pieces until its time is over, because reading a whole volume back would take hours.
+// It takes longer than the other rows, because a TiB is extrapolated from it, and the first pieces are not typical.
 func (p *player) discard(measured func(func() (float64, error)) error) error {
 	return measured(func() (float64, error) {
-		at, goOn := int64(0), p.run.timer()
+		at, goOn := int64(0), p.run.timer(10*p.run.Time)
 		for length := 16 << 20; goOn() && at+int64(length) <= totalExtents*extentBytes; length = min(2*length, 1<<30) {
 			if err := p.Volume.Discard(at, length); err != nil {
 				return 0, err

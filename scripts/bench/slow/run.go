@@ -129,8 +129,8 @@ func pages(n int) ([]byte, error) {
 }
 
 // timer returns a function that is true as long as a measurement lasts.
-func (r *run) timer() (goOn func() bool) {
-	end := time.Now().Add(r.Time)
+func (r *run) timer(length time.Duration) (goOn func() bool) {
+	end := time.Now().Add(length)
 	return func() bool { return time.Now().Before(end) && r.ctx.Err() == nil }
 }
 
@@ -155,8 +155,11 @@ func (p *player) measure(t task, cell *Cell) (err error) {
 		return err
 	}
 	return measured(func() (float64, error) {
-		goOn := p.run.timer()
+		goOn := p.run.timer(p.run.Time)
 		times, err := p.repeat(t.row, func(done int) bool {
+			if t.row.ops > 0 {
+				return done < t.row.ops && p.run.ctx.Err() == nil
+			}
 			return done == 0 || goOn() && (p.run.MostOps == 0 || done < p.run.MostOps*max(t.row.depth, 1))
 		})
 		if err != nil {
@@ -170,7 +173,8 @@ func (p *player) measure(t task, cell *Cell) (err error) {
 // habitOps is how many ops a subject gets to find its habits, before any is measured.
 const habitOps = 6
 
-// warmUp does those for a row that commits. The others are the same from their first op on.
+// warmUp does those for a row that commits, and as many to forget the hardware of the last column. The others
+// are the same from their first op on.
 func (p *player) warmUp(t task) error {
 	if !t.row.flushes {
 		return nil
@@ -178,11 +182,11 @@ func (p *player) warmUp(t task) error {
 	if err := p.Play(t.column.Profile); err != nil {
 		return err
 	}
-	_, err := p.repeat(t.row, func(done int) bool { return done < habitOps })
+	_, err := p.repeat(t.row, func(done int) bool { return done < 2*habitOps })
 	return err
 }
 
-func (t task) slowdown() int { return max(t.column.Slowdown, t.row.slowdown, 1) }
+func (t task) slowdown() int { return max(t.column.Slowdown, t.row.slowdown, 1) * max(t.row.slower, 1) }
 
 // prepare brings the activity log into its usual state: it has the hot extents, and a miss has to evict another one.
 func (p *player) prepare(r row) error {
