@@ -93,7 +93,7 @@ func (d *daemon) serve(ctx context.Context, from *predecessor) (*successor, erro
 	}
 	if from != nil {
 		if err = n.Prepare(ctx); err == nil {
-			d.port, err = from.await(ctx)
+			d.port, err = from.await(ctx, n, d.log)
 		}
 		if err != nil {
 			return nil, errors.Join(err, n.Close())
@@ -128,8 +128,14 @@ func (d *daemon) serve(ctx context.Context, from *predecessor) (*successor, erro
 	if err = d.answer(ctx, ctl, taken); ctx.Err() != nil {
 		err = nil // a signal is how it ends, or an heir
 	}
+	probes.retire()
+	heir := door.close()
+	if heir != nil {
+		n.ExpectSuccessor()
+		heir.giveTurns(n)
+	}
 	probes.close()
-	return d.leave(n, door.close(), err)
+	return d.leave(n, heir, err)
 }
 
 // announce says that we serve.
@@ -154,7 +160,6 @@ func (d *daemon) leave(n *node.Node, heir *successor, err error) (*successor, er
 	}
 	log.Msg("stopping")
 	if heir != nil {
-		n.ExpectSuccessor()
 		heir.begin()
 	}
 	begin := time.Now()

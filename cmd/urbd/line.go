@@ -65,7 +65,7 @@ func (l *line) take(v any, d time.Duration) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	b, rights := make([]byte, 4096), make([]byte, unix.CmsgSpace(4))
+	b, rights := make([]byte, 64<<10), make([]byte, unix.CmsgSpace(4))
 	var n, rn int
 	var got error
 	err = from.Read(func(fd uintptr) bool {

@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -83,6 +84,7 @@ type probes struct {
 	node      interface{ Ready() error }
 	listener  net.Listener
 	recovered atomic.Bool // The node has all resources of the last daemon.
+	retired   sync.Once
 }
 
 // openProbes listens in the place of a daemon before us. Its result is usable also with an error.
@@ -120,12 +122,20 @@ func (p *probes) answer(c net.Conn) {
 // notePatience is how long a daemon that ends waits for its engines to tell their connections.
 const notePatience = 2 * time.Second
 
-// close ends the answers, and has the node note for the next daemon which connections are up.
+// close ends the answers.
 func (p *probes) close() {
-	p.recovered.Store(false)
+	p.retire()
 	if p.listener != nil {
 		_ = p.listener.Close()
 	}
+}
+
+// retire makes the daemon unready, and has the node note for the next daemon which connections are up. Only the first
+// call does anything, because the node may have handed over some resources since.
+func (p *probes) retire() { p.retired.Do(p.noteConnections) }
+
+func (p *probes) noteConnections() {
+	p.recovered.Store(false)
 	noted := make(chan struct{})
 	go func() {
 		_ = p.node.Ready() // Only its note matters now.

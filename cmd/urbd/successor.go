@@ -12,6 +12,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/rs/zerolog"
+
 	"github.com/urbd/urbd/control/node"
 	"github.com/urbd/urbd/internal/cli/build"
 )
@@ -22,6 +24,7 @@ import (
 //	old                       new
 //	  --starts-->             prepares all that can be had beside the old one
 //	  <--hello--              it could begin now
+//	  (with many resources, some of them go ahead in turns: see turns.go)
 //	brings I/O to rest, closes everything
 //	  --go, admin socket-->   rebuilds the resources, takes the block devices over
 //	  <--done--               it serves
@@ -56,6 +59,12 @@ type hello struct {
 	Votes        bool `json:",omitempty"` // It keeps the node's votes up to date.
 
 	Encrypts bool `json:",omitempty"` // It knows the option require-encryption.
+	Turns    bool `json:",omitempty"` // It takes resources over in turns.
+}
+
+// word tells the successor what it may take over: the resources of a turn, or without any, all the rest.
+type word struct {
+	Turn []string `json:",omitempty"`
 }
 
 type done struct {
@@ -69,7 +78,9 @@ type successor struct {
 	line    *line
 	cmd     *exec.Cmd
 	hello   hello
-	began   time.Time
+	began   time.Time       // when the I/O that waits now began to; zero if none does
+	longest time.Duration   // the longest pause of the turns that are over
+	failed  error           // why a turn has failed
 	verdict chan<- answer   // what becomes of it, for who asked
 	told    <-chan struct{} // closed when who asked knows
 }
@@ -133,7 +144,11 @@ func (s *successor) end() error {
 }
 
 // begin marks when I/O began to wait.
-func (s *successor) begin() { s.began = time.Now() }
+func (s *successor) begin() {
+	if s.began.IsZero() {
+		s.began = time.Now()
+	}
+}
 
 // succeed hands over, after we closed everything, closing with that error. It
 // returns false if we have to go on.
@@ -143,12 +158,12 @@ func (s *successor) succeed(closing error) bool {
 	}
 	mayReturn := !errors.Is(closing, node.ErrStuck) // or engines of ours live
 	var is done
-	err := s.letGo()
+	err := s.failed
 	if err == nil {
-		err = s.line.hear(&is, servePatience)
+		err = s.letGo()
 	}
-	if err == nil && is.Err != "" {
-		err = errors.New(is.Err)
+	if err == nil {
+		err = s.hearDone(&is)
 	}
 	if err != nil && mayReturn {
 		err = fmt.Errorf("urbd %s failed (%w) and was taken out again after %v: urbd %s serves on; the daemon's log says more",
@@ -161,19 +176,27 @@ func (s *successor) succeed(closing error) bool {
 	return true
 }
 
+// hearDone waits until the successor serves what it was given.
+func (s *successor) hearDone(is *done) error {
+	if err := s.line.hear(is, servePatience); err != nil || is.Err == "" {
+		return err
+	}
+	return errors.New(is.Err)
+}
+
 // letGo says that it is the successor's turn, and gives it the admin port.
 func (s *successor) letGo() error {
 	if s.d.port != nil {
-		return s.line.give(struct{}{}, s.d.port)
+		return s.line.give(word{}, s.d.port)
 	}
-	return s.line.say(struct{}{})
+	return s.line.say(word{})
 }
 
 // handedOver tells everybody who is the daemon now.
 func (s *successor) handedOver(is *done, err error) {
 	pid := s.cmd.Process.Pid
 	text := fmt.Sprintf("urbd %s (pid %d) handed over to urbd %s (pid %d); I/O waited for at most %v",
-		version, os.Getpid(), s.hello.Version, pid, time.Since(s.began).Round(time.Millisecond))
+		version, os.Getpid(), s.hello.Version, pid, max(s.longest, time.Since(s.began)).Round(time.Millisecond))
 	s.d.log.Info().Err(err).Str("waits", is.Waits).Msg(text)
 	if err != nil {
 		is.Waits = fmt.Sprintf("the new daemon has not said that it serves (%v), and the old one cannot go on because a disk hangs: "+
@@ -211,16 +234,18 @@ func runSuccessor(o options) error {
 	return err
 }
 
-// await says that we are ready and waits for our turn. It returns the admin socket, if
-// the other one has it.
-func (p *predecessor) await(ctx context.Context) (port *os.File, err error) {
-	if err := p.say(hello{Version: version, Formats: []int{format}, Port: true, Namespaces: true, TwoPrimaries: true, Votes: true, Encrypts: true}); err != nil {
+// await says that we are ready and takes over the turns until the other one has closed
+// everything. It returns the admin socket, if the other one has it.
+func (p *predecessor) await(ctx context.Context, n heirOfTurns, log zerolog.Logger) (port *os.File, err error) {
+	if err := p.say(hello{Version: version, Formats: []int{format}, Port: true, Namespaces: true, TwoPrimaries: true, Votes: true, Encrypts: true, Turns: true}); err != nil {
 		return nil, err
 	}
-	var word struct{}
 	for {
-		port, err := p.take(&word, time.Second)
+		var given word
+		port, err := p.take(&given, time.Second)
 		switch {
+		case err == nil && len(given.Turn) > 0:
+			p.takeTurn(ctx, n, given.Turn, log)
 		case err == nil:
 			return port, nil
 		case ctx.Err() != nil:
@@ -233,12 +258,6 @@ func (p *predecessor) await(ctx context.Context) (port *os.File, err error) {
 
 // relieve says that we serve, once block devices are back.
 func (p *predecessor) relieve(ctx context.Context, n *node.Node) {
-	ctx, cancel := context.WithTimeout(ctx, devicePatience)
-	defer cancel()
-	var is done
-	if err := n.Settle(ctx); err != nil {
-		is.Waits = err.Error()
-	}
-	_ = p.say(is) // if it has gone, we are the daemon all the same
+	_ = p.say(settle(ctx, n, devicePatience)) // if it has gone, we are the daemon all the same
 	_ = p.conn.Close()
 }

@@ -227,7 +227,7 @@ func (r *resource) keepPorts() {
 	closed := n.closed
 	n.mu.Unlock()
 	var ports []netip.AddrPort
-	if !closed {
+	if !closed && r.life.Err() == nil {
 		ports = r.wantedPorts()
 	}
 	n.connector.KeepFor(r, ports)

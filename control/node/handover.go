@@ -87,6 +87,36 @@ func (n *Node) CheckHungDisks() error {
 	return nil
 }
 
+// endViews lets no further view be opened.
+func (n *Node) endViews() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.viewListener != nil {
+		_ = n.viewListener.Close() // It is a socket, so nothing can be lost.
+		n.viewListener = nil
+	}
+}
+
+// leaveAll stops resources for the next daemon, side by side. After ErrStuck it may be called again for the same ones.
+func leaveAll(all []*resource, patience time.Duration) error {
+	errs := make([]error, len(all))
+	var stopping sync.WaitGroup
+	for i, r := range all {
+		stopping.Go(func() { errs[i] = r.leaveOnce() })
+	}
+	stopped := make(chan struct{})
+	go func() {
+		stopping.Wait()
+		close(stopped)
+	}()
+	select {
+	case <-stopped:
+		return errors.Join(errs...)
+	case <-time.After(patience):
+		return fmt.Errorf("%w within %v: its disk has I/O in flight that does not end", ErrStuck, patience)
+	}
+}
+
 // leaveToNextDaemon stops the engine of a resource that the next daemon will take over.
 func (r *resource) leaveToNextDaemon() error {
 	begin := time.Now()

@@ -98,6 +98,7 @@ type Node struct {
 
 	watchesNamespaces atomic.Bool // The goroutine of watchNamespaces runs.
 	hasSuccessor      atomic.Bool // ExpectSuccessor was called.
+	takesTurns        atomic.Bool // The previous daemon still serves some of the resources.
 	readiness         readiness
 	linkWatcher       *linkwatch.Watcher // It is nil if links and addresses are not watched.
 }
@@ -160,27 +161,14 @@ func (n *Node) Close() error {
 	n.mu.Lock()
 	all := n.resourcesLocked()
 	n.closed = true
-	if n.viewListener != nil {
-		_ = n.viewListener.Close() // It is a socket, so nothing can be lost.
-	}
 	n.mu.Unlock()
+	n.endViews()
 	if n.linkWatcher != nil {
 		n.linkWatcher.Close()
 	}
-	errs := make([]error, len(all))
-	var stopping sync.WaitGroup
-	for i, r := range all {
-		stopping.Go(func() { errs[i] = r.leaveToNextDaemon() })
-	}
-	stopped := make(chan struct{})
-	go func() {
-		stopping.Wait()
-		close(stopped)
-	}()
-	select {
-	case <-stopped:
-	case <-time.After(closePatience):
-		return fmt.Errorf("%w within %v: its disk has I/O in flight that does not end", ErrStuck, closePatience)
+	err := leaveAll(all, closePatience)
+	if errors.Is(err, ErrStuck) {
+		return err
 	}
 	n.openWatcher.stop()
 	n.publisher.stop()
@@ -190,9 +178,9 @@ func (n *Node) Close() error {
 	n.driver = nil
 	n.mu.Unlock()
 	if driver != nil {
-		errs = append(errs, driver.Close())
+		err = errors.Join(err, driver.Close())
 	}
-	return errors.Join(errs...)
+	return err
 }
 
 // resourcesLocked is resourceList for a caller that holds n.mu.

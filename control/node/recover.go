@@ -19,10 +19,22 @@ import (
 // devices, so that waiting I/O goes on. It returns when all resources are configured. The block
 // devices of a Primary are served again a little later: when its peers have answered, or have failed
 // to answer in time.
+//
+// After RecoverTurn it rebuilds the resources that are left.
 func (n *Node) Recover(ctx context.Context) error {
-	records, err := journal.ReadAll(n.runPath("res"))
-	errs := []error{err}
-	var all []*resource
+	records, err := journal.ReadAll(n.runPath("res"), func(name string) bool { return n.find(name) == nil })
+	all := n.loadRecords(records)
+	if !n.takesTurns.Swap(false) { // Resources that run have files in use, and a planned end leaves no others.
+		n.sweepFiles(records)
+	}
+	failed := n.rebuildAll(ctx, all)
+	n.watchNamespaces()
+	n.serveViews()
+	return errors.Join(err, failed)
+}
+
+// loadRecords adds resources without an engine.
+func (n *Node) loadRecords(records []journal.Record) (all []*resource) {
 	for _, k := range records {
 		r := n.newResource(k.Name)
 		r.load(k)
@@ -34,7 +46,10 @@ func (n *Node) Recover(ctx context.Context) error {
 		n.mu.Unlock()
 		all = append(all, r)
 	}
-	n.sweepFiles(records)
+	return all
+}
+
+func (n *Node) rebuildAll(ctx context.Context, all []*resource) error {
 	failed := make([]error, len(all))
 	var rebuilding sync.WaitGroup
 	for i, r := range all {
@@ -46,9 +61,7 @@ func (n *Node) Recover(ctx context.Context) error {
 	}
 	rebuilding.Wait()
 	n.publisher.kick()
-	n.watchNamespaces()
-	n.serveViews()
-	return errors.Join(append(errs, failed...)...)
+	return errors.Join(failed...)
 }
 
 // sweepFiles removes the files in the run directory that belong to no resource in records.

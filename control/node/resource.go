@@ -42,6 +42,8 @@ type resource struct {
 	endLife context.CancelFunc
 	tasks   sync.WaitGroup // The goroutines of spawn, which end with life.
 
+	leaveOnce func() error // It is leaveToNextDaemon. A second call waits for the first.
+
 	roleMu    sync.Mutex    // It is held while the role changes; see withRoleLock.
 	isUnseen  atomic.Bool   // Recover is rebuilding the resource, and nothing of it is published meanwhile.
 	reading   atomic.Bool   // The core has been told that applications read.
@@ -142,6 +144,7 @@ type connection struct {
 func (n *Node) newResource(name string) *resource {
 	r := &resource{n: n, turn: make(chan struct{}, 1), peerRetries: peerRetries{pause: refusedPause}, mends: newMends()}
 	r.currentName.Store(name)
+	r.leaveOnce = sync.OnceValue(r.leaveToNextDaemon)
 	r.log = n.cfg.Log.Hook(zerolog.HookFunc(r.logName))
 	r.reconcileDue, r.sealChanged = make(chan struct{}, 1), make(chan struct{})
 	r.life, r.endLife = context.WithCancel(context.Background())

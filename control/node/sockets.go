@@ -47,6 +47,8 @@ func (s socketVolumes) Tag(id int) uint64 {
 	return v.tag
 }
 
+func (s socketVolumes) TakesTurns() bool { return s.n.takesTurns.Load() }
+
 func (s socketVolumes) Gate(id int) nbd.Gate {
 	return func(ctx context.Context, who nbd.Client) error { return s.n.admitClient(ctx, uint32(id), who) }
 }

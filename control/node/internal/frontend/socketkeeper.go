@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/urbd/urbd/internal/proc/hold"
 	"github.com/urbd/urbd/ublk/nbd"
@@ -21,8 +22,24 @@ type leftDevice struct {
 
 func (s *Sockets) keeperSocket() string { return filepath.Join(s.dir, "keeper") }
 
-// handToKeeper hands the live sockets to a new keeper process, and forgets them. s.mu is held.
-func (s *Sockets) handToKeeper() error {
+// turnKeeperSocket is that of the keeper of one turn of an upgrade. If the successor fails before it takes those sockets,
+// they wait there beside the rest.
+func (s *Sockets) turnKeeperSocket() string { return filepath.Join(s.dir, "turn-keeper") }
+
+// LeaveTurn leaves some devices to a successor that calls TakeTurn. It ignores the ids that are no sockets.
+func (s *Sockets) LeaveTurn(ids []int) error {
+	return s.leave(s.turnKeeperSocket(), func(id int) bool { return slices.Contains(ids, id) })
+}
+
+// TakeTurn takes over what the previous daemon has left by LeaveTurn.
+func (s *Sockets) TakeTurn() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.inheritFrom(s.turnKeeperSocket())
+}
+
+// handToKeeper hands the live sockets among ids to a new keeper process, and forgets them. s.mu is held.
+func (s *Sockets) handToKeeper(keeper string, ids []int) error {
 	var left []leftDevice
 	var files []*os.File
 	defer func() {
@@ -30,7 +47,8 @@ func (s *Sockets) handToKeeper() error {
 			_ = f.Close()
 		}
 	}()
-	for id, d := range s.devs {
+	for _, id := range ids {
+		d := s.devs[id]
 		if d.info.State == uapi.DevDead {
 			continue
 		}
@@ -52,7 +70,7 @@ func (s *Sockets) handToKeeper() error {
 	for _, f := range files {
 		fds = append(fds, int(f.Fd()))
 	}
-	h, err := hold.Start(s.keeperSocket(), s.keeperCommand...)
+	h, err := hold.Start(keeper, s.keeperCommand...)
 	if err != nil {
 		return fmt.Errorf("clients of NBD sockets have to connect again: %w", err)
 	}
@@ -67,11 +85,17 @@ func (s *Sockets) handToKeeper() error {
 // call does anything. It must not be called before a device is needed, because during an upgrade this
 // daemon starts while the previous one still serves. s.mu is held.
 func (s *Sockets) inherit() {
-	if s.inherited {
+	if s.inherited || s.volumes.TakesTurns() {
 		return
 	}
 	s.inherited = true
-	left, files, err := s.takeFromKeeper()
+	s.inheritFrom(s.turnKeeperSocket())
+	s.inheritFrom(s.keeperSocket())
+	s.removeStaleFiles()
+}
+
+func (s *Sockets) inheritFrom(keeper string) {
+	left, files, err := takeFromKeeper(keeper)
 	for _, x := range left {
 		n := min(1+len(x.Server.Clients), len(files))
 		server, err2 := nbd.Inherit(x.Server, files[:n], s.volumes.Gate(int(x.Info.DevID)))
@@ -97,11 +121,10 @@ func (s *Sockets) inherit() {
 	if err != nil {
 		s.log.Error().Err(err).Msg("clients of NBD sockets have to connect again")
 	}
-	s.removeStaleFiles()
 }
 
-func (s *Sockets) takeFromKeeper() (left []leftDevice, files []*os.File, err error) {
-	state, files, err := hold.Take(s.keeperSocket())
+func takeFromKeeper(keeper string) (left []leftDevice, files []*os.File, err error) {
+	state, files, err := hold.Take(keeper)
 	if err == nil && state != nil {
 		err = gob.NewDecoder(bytes.NewReader(state)).Decode(&left)
 	}

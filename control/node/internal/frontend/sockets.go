@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -48,6 +50,8 @@ type Volumes interface {
 	Names(id int) []string
 	// Tag returns the tag that the journal has for the volume's device, or 0.
 	Tag(id int) uint64
+	// TakesTurns reports whether the previous daemon still serves some of the volumes.
+	TakesTurns() bool
 	// Gate returns the function that admits or refuses each new client.
 	Gate(id int) nbd.Gate
 	// OnClientChange returns the function that is called when a client has come or gone. That function
@@ -320,17 +324,19 @@ func (s *Sockets) Claim(ctx context.Context, id int, _ time.Duration) (func() er
 	return nil, busy
 }
 
-// Close leaves the devices to the next daemon. It removes those that cannot be handed over.
-func (s *Sockets) Close() error {
-	s.mu.Lock()
-	err := s.handToKeeper()
-	var ids []int
-	for id := range s.devs {
-		ids = append(ids, id)
+// Close leaves the devices to the next daemon.
+func (s *Sockets) Close() error { return s.leave(s.keeperSocket(), func(int) bool { return true }) }
+
+// leave hands some devices to a keeper. It removes those of them that cannot be handed over.
+func (s *Sockets) leave(keeper string, goes func(id int) bool) error {
+	going := func() []int {
+		return slices.DeleteFunc(slices.Collect(maps.Keys(s.devs)), func(id int) bool { return !goes(id) })
 	}
+	s.mu.Lock()
+	errs := []error{s.handToKeeper(keeper, going())}
+	rest := going()
 	s.mu.Unlock()
-	errs := []error{err}
-	for _, id := range ids {
+	for _, id := range rest {
 		errs = append(errs, s.Delete(context.Background(), id))
 	}
 	return errors.Join(errs...)

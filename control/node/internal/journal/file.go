@@ -60,7 +60,9 @@ func Rename(file, to string) error {
 
 // ReadAll reads the records that an earlier daemon of this boot has left. A file that cannot be read
 // is set aside and named in err, and its spare takes its place. The other records are returned all the same.
-func ReadAll(dir string) (out []Record, err error) {
+//
+// It touches only the records of the resources that are wanted. Another daemon may be writing the others.
+func ReadAll(dir string, isWanted func(resource string) bool) (out []Record, err error) {
 	files, err := filepath.Glob(filepath.Join(dir, "*.json"))
 	if err != nil {
 		return nil, err
@@ -68,6 +70,9 @@ func ReadAll(dir string) (out []Record, err error) {
 	boot := procfs.BootID()
 	var errs []error
 	for _, f := range files {
+		if !isWanted(strings.TrimSuffix(filepath.Base(f), ".json")) {
+			continue
+		}
 		k, err := Read(f)
 		if err != nil {
 			errs = append(errs, setAside(f, err))

@@ -70,7 +70,7 @@ func TestDamagedRecordHasASpare(t *testing.T) {
 			t.Fatal(err)
 		}
 		RemoveDrafts(dir)
-		if found, err := ReadAll(dir); err == nil || len(found) != 1 || found[0].Name != "r" || found[0].Primary {
+		if found, err := ReadAll(dir, func(string) bool { return true }); err == nil || len(found) != 1 || found[0].Name != "r" || found[0].Primary {
 			t.Fatalf("byte %d: %+v, %v", at, found, err)
 		}
 	}

@@ -1,0 +1,93 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"github.com/urbd/urbd/control/node"
+)
+
+// This file hands many resources over to a successor in turns, so that the pause of each does not grow with their number.
+//
+//	old                         new
+//	stops a few resources
+//	  --their names-->          rebuilds them, takes their block devices over
+//	  <--done--                 it serves them
+//
+// The last resources go the way of successor.go, with the lock and the admin socket. So a successor that fails in a turn
+// is taken out like one that fails at the end, and the next term of the old daemon rebuilds all resources.
+
+const (
+	// turnPatience is how long the block devices of a turn may take to come back. If they take longer, something holds them
+	// up that would hold up each turn.
+	turnPatience = 3 * time.Second
+
+	// No command is answered during the turns. So after this time, all resources that are left go at once.
+	turnsPatience = 10 * time.Second
+)
+
+// giverOfTurns and heirOfTurns are a node.Node.
+type (
+	giverOfTurns interface {
+		PlanTurns() [][]string
+		LeaveTurn(names []string) error
+	}
+	heirOfTurns interface {
+		RecoverTurn(ctx context.Context, names []string) error
+		Settle(ctx context.Context) error
+	}
+)
+
+// giveTurns hands over resources for as long as that goes well. The caller closes the node afterwards in any case.
+func (s *successor) giveTurns(n giverOfTurns) {
+	if !s.hello.Turns {
+		return
+	}
+	end := time.Now().Add(turnsPatience)
+	for _, names := range n.PlanTurns() {
+		if time.Now().After(end) || !s.giveTurn(n, names) {
+			s.d.log.Warn().AnErr("failed", s.failed).Msg("the resources that are left do not go in turns, and pause together")
+			return
+		}
+	}
+}
+
+// giveTurn reports whether the successor serves the resources. If not, their pause is counted until the upgrade ends.
+func (s *successor) giveTurn(n giverOfTurns, names []string) bool {
+	s.begin()
+	if err := n.LeaveTurn(names); errors.Is(err, node.ErrStuck) {
+		return false
+	} else if err != nil {
+		s.d.log.Error().Err(err).Msg("what is handed over was not closed in order")
+	}
+	var is done
+	if s.failed = s.line.say(word{Turn: names}); s.failed == nil {
+		s.failed = s.hearDone(&is)
+	}
+	if s.failed != nil || is.Waits != "" {
+		return false
+	}
+	s.longest, s.began = max(s.longest, time.Since(s.began)), time.Time{}
+	return true
+}
+
+// takeTurn rebuilds some resources, and says when their block devices are back.
+func (p *predecessor) takeTurn(ctx context.Context, n heirOfTurns, names []string, log zerolog.Logger) {
+	if err := n.RecoverTurn(ctx, names); err != nil {
+		log.Error().Err(err).Msg("not everything of the last daemon could be brought back")
+	}
+	_ = p.say(settle(ctx, n, turnPatience)) // If it has gone, the next word does not come.
+}
+
+// settle waits until the block devices that have been taken over are back.
+func settle(ctx context.Context, n heirOfTurns, patience time.Duration) (is done) {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	if err := n.Settle(ctx); err != nil {
+		is.Waits = err.Error()
+	}
+	return is
+}
