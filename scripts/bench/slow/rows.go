@@ -24,9 +24,9 @@ type row struct {
 	ops         int  // If it is not 0, so many ops are measured however long they take.
 
 	// run takes the place of op. It calls measured around what counts, which returns the number of ops.
-	run func(p *player, measured func(func() (ops float64, err error)) error) error
-	// perTiB says that an op is a TiB, and that the table has its time.
-	perTiB bool
+	run    func(p *player, measured func(func() (ops float64, err error)) error) error
+	timed  bool // The table has the time of an op, and not the rate.
+	scales bool // It is measured at two sizes, and not on the profiles.
 }
 
 var rows = []row{
@@ -42,7 +42,10 @@ var rows = []row{
 	{name: "scatter", title: "32 random writes at once, outside the log", op: (*player).miss, outside: true, depth: 32, slower: 4, ops: 12 * 32},
 	{name: "stream", title: "sequential stream", op: (*player).stream, outside: true, bytes: streamBytes, depth: 4, slowdown: 10, ops: streamOps},
 	{name: "pgbench", title: "`pgbench` on ext4, 4 clients", run: (*player).pgbench},
-	{name: "discard", title: "discard of 1 TiB, as by `mkfs` or `fstrim`", run: (*player).discard, perTiB: true},
+	{name: "discard", title: "discard of 1 TiB, as by `mkfs` or `fstrim`", run: (*player).discard, timed: true},
+	{name: "mkfs", title: "`mkfs.ext4`", run: (*player).mkfs, timed: true, scales: true},
+	{name: "files", title: "mount, copy files, mount again, compare them", run: (*player).copyFiles, timed: true, scales: true},
+	{name: "fstrim", title: "`fstrim`", run: (*player).fstrim, timed: true, scales: true},
 }
 
 // The rows keep to parts of the volume, which are given in extents of the activity log.
@@ -50,7 +53,7 @@ const (
 	extentBytes = 4 << 20
 	blockBytes  = 4 << 10
 	streamBytes = 1 << 20
-	streamOps   = 160 // They cross so many extents that the log is written several times.
+	streamOps   = 96 // They cross so many extents that the log is written several times.
 
 	firstHot     = 128 // What comes before is pgbench's.
 	hotExtents   = 4   // They are in the log.
@@ -67,6 +70,7 @@ type player struct {
 	run      *run
 	data     []byte // Random bytes to write.
 	room     []byte // Where reads go.
+	scale    int    // That of the column which is being measured.
 	blocks   atomic.Int64
 	misses   atomic.Int64
 	streamed atomic.Int64

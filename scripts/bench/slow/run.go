@@ -34,18 +34,21 @@ type column struct {
 	lab.Profile
 	title  string
 	counts bool
+	scale  int // If it is not 0, the column has the rows that scale, at so many times their usual size.
 }
 
 var columns = []column{
-	{lab.NVMe, "NVMe, 25 Gbit/s", false},
-	{lab.SSD, "SATA SSD, gigabit", false},
-	{lab.HDD, "spinning disks, gigabit", false},
-	{lab.Profile{Name: "cache"}, "with a volatile cache", true},
-	{lab.Profile{Name: "nocache", NoCache: true}, "without", true},
+	{Profile: lab.NVMe, title: "NVMe, 25 Gbit/s"},
+	{Profile: lab.SSD, title: "SATA SSD, gigabit"},
+	{Profile: lab.HDD, title: "spinning disks, gigabit"},
+	{Profile: lab.Profile{Name: "cache"}, title: "with a volatile cache", counts: true},
+	{Profile: lab.Profile{Name: "nocache", NoCache: true}, title: "without", counts: true},
+	{Profile: lab.Profile{Name: "usual"}, title: fmt.Sprintf("%d GiB, %d files", usualGiB, usualFiles), scale: 1},
+	{Profile: lab.Profile{Name: "tenfold"}, title: "ten times that", scale: 10},
 }
 
 func (o *Options) wants(c column, r row) bool {
-	return (!c.counts || r.counted) && o.Run.MatchString("slow/"+c.Name+"/"+r.name)
+	return (!c.counts || r.counted) && (c.scale > 0) == r.scales && o.Run.MatchString("slow/"+c.Name+"/"+r.name)
 }
 
 func (o *Options) wantsRows(is func(row) bool) bool {
@@ -147,6 +150,7 @@ func (p *player) measure(t task, cell *Cell) (err error) {
 	if t.column.counts {
 		return p.countWaits(t, cell)
 	}
+	p.scale = t.column.scale
 	measured := func(load func() (float64, error)) error { return p.measureRate(t, cell, load) }
 	if t.row.run != nil {
 		return t.row.run(p, measured)

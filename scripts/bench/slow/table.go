@@ -81,7 +81,7 @@ func (all Cells) find(r row, c column, subject string) *Cell {
 	return all[i]
 }
 
-// Markdown returns the table of rates and the table of waits, as the docs have them.
+// Markdown returns the tables of rates, of waits and of sizes, as the docs have them.
 func (all Cells) Markdown() string {
 	rates := "Each cell has urbd's rate, and in brackets its share of the same disk without replication."
 	waits := "Each cell has the waits of urbd in a row, and in brackets those for a disk and for a round trip if only these take time."
@@ -89,13 +89,16 @@ func (all Cells) Markdown() string {
 		rates = "Each cell has urbd's rate, and in brackets its share of the same disk without replication and of kernel DRBD 8.4."
 		waits += " Those of kernel DRBD 8.4 follow."
 	}
-	return all.table(rates, false, all.rateText) + all.table(waits, true, all.waitsText)
+	const sizes = "Each cell has urbd's time on disks without delays, and in brackets its speed as a share of the others', as above."
+	return all.table(rates, func(c column) bool { return !c.counts && c.scale == 0 }, all.rateText) +
+		all.table(waits, func(c column) bool { return c.counts }, all.waitsText) +
+		all.table(sizes, func(c column) bool { return c.scale > 0 }, all.rateText)
 }
 
 // table leaves out the rows and columns that were not measured.
-func (all Cells) table(legend string, counts bool, text func(row, column) string) string {
+func (all Cells) table(legend string, has func(column) bool, text func(row, column) string) string {
 	shown := slices.DeleteFunc(slices.Clone(columns), func(c column) bool {
-		return c.counts != counts || !slices.ContainsFunc(all, func(x *Cell) bool { return x.Column == c.Name })
+		return !has(c) || !slices.ContainsFunc(all, func(x *Cell) bool { return x.Column == c.Name })
 	})
 	if len(shown) == 0 {
 		return ""
@@ -131,7 +134,7 @@ func (all Cells) rateText(r row, c column) string {
 	}
 	rate := figure(ours.Rate) + "/s"
 	switch {
-	case r.perTiB:
+	case r.timed:
 		rate = duration(1 / ours.Rate)
 	case r.bytes > 0:
 		rate = figure(ours.Rate*float64(r.bytes)/1e6) + " MB/s"

@@ -18,7 +18,7 @@ import (
 
 // BenchmarkWide times the verbs and interfaces as an administrator uses them: on machines with systemd and ssh, at a usual
 // size and at ten times that. The disks and folders lie in memory, so what shows is urbd's own work and its pauses.
-// A cell has no ublk, so the block device is left to the benchmarks in a guest.
+// A cell has no ublk, so the block device is timed at two sizes in a guest, by scripts/bench/slow.
 
 var usualMiB = flag.Int("wide-mib", 128, "the usual size of a full volume in BenchmarkWide")
 
