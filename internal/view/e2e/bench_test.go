@@ -102,6 +102,7 @@ func BenchmarkViewBesideWrites(b *testing.B) {
 }
 
 // BenchmarkViewOnASlowDisk has backups share a disk with one writer. The disk takes 20 ms for a request, one at a time.
+// It fails if the writer keeps less than 0.7 of its rate, or if the backups do not keep up.
 func BenchmarkViewOnASlowDisk(b *testing.B) {
 	const mibs = 128
 	slow := lab.Profile{Name: "slow", Disk: fault.Speed{Access: 20 * time.Millisecond, MBps: 125, Depth: 1}}
@@ -116,8 +117,13 @@ func BenchmarkViewOnASlowDisk(b *testing.B) {
 	beside := randomWrites(b, volume, 1, func() bool { return !backup.Running() })
 	backup.Done(patience)
 	b.ReportMetric(0, "ns/op")
-	b.ReportMetric(beside/alone, "share-beside-first")
 	b.ReportMetric(time.Since(began).Seconds(), "s-first")
+	alone = max(alone, randomWrites(b, volume, 1, after(4*time.Second))) // A busy machine must not flatter the share.
+	b.ReportMetric(alone, "writes/s")
+	b.ReportMetric(beside/alone, "share-beside-first")
+	if beside < 0.7*alone {
+		b.Errorf("a writer keeps %.1f of its %.1f writes a second beside a first backup", beside, alone)
+	}
 
 	// A light writer takes a sixth of the disk. The backup keeps up if it takes less time than its changes took to come.
 	writeLightly := func(isOver func() bool) {
@@ -131,5 +137,9 @@ func BenchmarkViewOnASlowDisk(b *testing.B) {
 	backup, began = c.Nodes[1].Start("backup", "urbdadm", "backup", r0, folder), time.Now()
 	writeLightly(func() bool { return !backup.Running() })
 	backup.Done(patience)
-	b.ReportMetric(period.Seconds()/time.Since(began).Seconds(), "read-per-changed")
+	took := time.Since(began)
+	b.ReportMetric(period.Seconds()/took.Seconds(), "read-per-changed")
+	if took > period {
+		b.Errorf("the backup of the writes of %v has taken %v", period, took)
+	}
 }
