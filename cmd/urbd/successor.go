@@ -80,6 +80,7 @@ type successor struct {
 	hello   hello
 	began   time.Time       // when the I/O that waits now began to; zero if none does
 	longest time.Duration   // the longest pause of the turns that are over
+	lags    bool            // I/O of an earlier turn may still wait
 	failed  error           // why a turn has failed
 	verdict chan<- answer   // what becomes of it, for who asked
 	told    <-chan struct{} // closed when who asked knows

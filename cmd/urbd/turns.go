@@ -21,12 +21,11 @@ import (
 // is taken out like one that fails at the end, and the next term of the old daemon rebuilds all resources.
 
 const (
-	// turnPatience is how long the block devices of a turn may take to come back. If they take longer, something holds them
-	// up that would hold up each turn.
+	// turnPatience is how long the block devices of a turn may take to come back before the next turn begins.
 	turnPatience = 3 * time.Second
 
 	// No command is answered during the turns. So after this time, all resources that are left go at once.
-	turnsPatience = 10 * time.Second
+	turnsPatience = 30 * time.Second
 )
 
 // giverOfTurns and heirOfTurns are a node.Node.
@@ -37,7 +36,7 @@ type (
 	}
 	heirOfTurns interface {
 		RecoverTurn(ctx context.Context, names []string) error
-		Settle(ctx context.Context) error
+		Settle(ctx context.Context, only ...string) error
 	}
 )
 
@@ -55,7 +54,8 @@ func (s *successor) giveTurns(n giverOfTurns) {
 	}
 }
 
-// giveTurn reports whether the successor serves the resources. If not, their pause is counted until the upgrade ends.
+// giveTurn reports whether the successor has got the resources. If their block devices are not back in time, their pause
+// is counted until the upgrade ends.
 func (s *successor) giveTurn(n giverOfTurns, names []string) bool {
 	s.begin()
 	if err := n.LeaveTurn(names); errors.Is(err, node.ErrStuck) {
@@ -67,11 +67,10 @@ func (s *successor) giveTurn(n giverOfTurns, names []string) bool {
 	if s.failed = s.line.say(word{Turn: names}); s.failed == nil {
 		s.failed = s.hearDone(&is)
 	}
-	if s.failed != nil || is.Waits != "" {
-		return false
+	if s.lags = s.lags || s.failed != nil || is.Waits != ""; !s.lags {
+		s.longest, s.began = max(s.longest, time.Since(s.began)), time.Time{}
 	}
-	s.longest, s.began = max(s.longest, time.Since(s.began)), time.Time{}
-	return true
+	return s.failed == nil
 }
 
 // takeTurn rebuilds some resources, and says when their block devices are back.
@@ -79,14 +78,14 @@ func (p *predecessor) takeTurn(ctx context.Context, n heirOfTurns, names []strin
 	if err := n.RecoverTurn(ctx, names); err != nil {
 		log.Error().Err(err).Msg("not everything of the last daemon could be brought back")
 	}
-	_ = p.say(settle(ctx, n, turnPatience)) // If it has gone, the next word does not come.
+	_ = p.say(settle(ctx, n, turnPatience, names...)) // If it has gone, the next word does not come.
 }
 
-// settle waits until the block devices that have been taken over are back.
-func settle(ctx context.Context, n heirOfTurns, patience time.Duration) (is done) {
+// settle waits until the block devices that have been taken over are back: all, or only those of some resources.
+func settle(ctx context.Context, n heirOfTurns, patience time.Duration, only ...string) (is done) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	if err := n.Settle(ctx); err != nil {
+	if err := n.Settle(ctx, only...); err != nil {
 		is.Waits = err.Error()
 	}
 	return is

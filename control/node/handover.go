@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -189,13 +190,14 @@ func sinceBoot() time.Duration {
 }
 
 // Settle waits until all that Recover has begun is done, so that the block devices of Primaries are
-// served again. If ctx ends first, the error says what each resource waits for.
-func (n *Node) Settle(ctx context.Context) error {
+// served again. If ctx ends first, the error says what each resource waits for. If resources are named, it
+// waits only for those.
+func (n *Node) Settle(ctx context.Context, only ...string) error {
 	all := n.resourceList()
 	var errs []error
 	for _, r := range all {
 		back, _ := r.recoveryState()
-		if back == nil {
+		if back == nil || len(only) > 0 && !slices.Contains(only, r.name()) {
 			continue
 		}
 		select {

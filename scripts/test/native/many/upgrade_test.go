@@ -28,16 +28,16 @@ func measureUpgrade(t *testing.T, count int) {
 	p.connectAll()
 	clients := a.dialAll(count)
 	for range 3 {
-		var said string
+		var said time.Duration
 		peerBefore, began := b.processCPU(), time.Now()
 		longest := a.writeDuring(clients, func() { said = a.upgrade() })
-		t.Logf("%5d resources: a write waits for %v, and urbd says %s; the upgrade takes %v; CPU time of the next daemon %v, and of the peer %v",
+		t.Logf("%5d resources: a write waits for %v, and urbd says %v; the upgrade takes %v; CPU time of the next daemon %v, and of the peer %v",
 			count, longest.Round(time.Millisecond), said, time.Since(began).Round(time.Millisecond),
 			a.processCPU().Round(time.Millisecond), (b.processCPU() - peerBefore).Round(time.Millisecond))
 		a.follow()
 		a.awaitConnected(count, time.Minute)
-		if count <= 100 && longest > time.Second {
-			t.Errorf("a write has waited for %v", longest)
+		if count <= 100 && max(longest, said) > time.Second {
+			t.Errorf("I/O has waited for %v", max(longest, said))
 		}
 	}
 }
@@ -61,7 +61,7 @@ func (n *node) dialAll(count int) (clients []*native.Client) {
 }
 
 // writeEvery is the pause between two writes of a client. A pause of its resource may be that much longer than its wait.
-const writeEvery = 100 * time.Millisecond
+const writeEvery = 250 * time.Millisecond
 
 // writeDuring has each client write until do has returned, and once more. It returns the longest time that a write took.
 func (n *node) writeDuring(clients []*native.Client, do func()) time.Duration {
@@ -89,7 +89,7 @@ func (n *node) writeDuring(clients []*native.Client, do func()) time.Duration {
 }
 
 // upgrade replaces the daemon, and returns for how long it says that I/O has waited.
-func (n *node) upgrade() string {
+func (n *node) upgrade() time.Duration {
 	n.t.Helper()
 	answer := n.Run("urbd", "upgrade")
 	found := handedOver.FindStringSubmatch(answer)
@@ -98,7 +98,11 @@ func (n *node) upgrade() string {
 	}
 	pid, _ := strconv.Atoi(found[1]) // These are digits.
 	n.daemon = n.daemon.Adopt(pid)
-	return found[2]
+	waited, err := time.ParseDuration(found[2])
+	if err != nil {
+		n.t.Fatalf("urbd upgrade says: %s", answer)
+	}
+	return waited
 }
 
 // deserter is a successor that ends when it is given its first turn.
