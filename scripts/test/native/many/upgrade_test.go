@@ -91,7 +91,7 @@ func (n *node) writeDuring(clients []*native.Client, do func()) time.Duration {
 // upgrade replaces the daemon, and returns for how long it says that I/O has waited.
 func (n *node) upgrade() time.Duration {
 	n.t.Helper()
-	answer := n.Run("urbd", "upgrade")
+	answer := n.RunFor(10*time.Minute, "urbd", "upgrade")
 	found := handedOver.FindStringSubmatch(answer)
 	if found == nil {
 		n.t.Fatalf("urbd upgrade says: %s", answer)
