@@ -94,7 +94,6 @@ type Device struct {
 	watch    diskWatch
 	habit    flushHabit
 	turns    rangeTurns
-	gather   gathering
 
 	// cacheKept says that the data of our disk have lost no cache since a Primary last accepted them. It is false
 	// after a boot, and a resync passes it on. See disk_lost_cache.go.

@@ -90,16 +90,14 @@ func (d *Device) leavesRoomForOtherPrimary(extents int) bool {
 
 // alCommitted submits the requests whose extents have now reached the log on disk.
 func (d *Device) alCommitted() {
-	durable, writes := d.store.Logged(), 0
+	durable := d.store.Logged()
 	d.alWait.filter(d.c, func(r *Request) bool {
 		if r.ticket > durable {
 			return true
 		}
-		writes++
 		d.submitAfterLog(r)
 		return false
 	})
-	d.gather.transactionEnded(d.c.now, writes)
 	d.c.mayProceed = true
 }
 

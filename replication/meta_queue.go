@@ -27,9 +27,6 @@ func (d *Device) startNextWork() bool {
 		gens := d.storedGenerations()
 		d.carryOut(s.StartSuperblock(dev, &gens))
 	case store.Transaction:
-		if !d.gather.mayBegin(d.c.now) {
-			return false
-		}
 		var random uint64
 		if s.NeedsRandom() {
 			random = d.c.random()

@@ -31,9 +31,6 @@ func (c *Core) onRequest(ev *Event) {
 		r.fua = true
 	}
 	d.ublkRequests++
-	if r.isWrite() {
-		d.gather.writeCame(c.now)
-	}
 	if !r.needsTurn() {
 		d.turns.otherCameAt = c.now
 	}

@@ -273,9 +273,6 @@ func (c *Core) timers() {
 		if d.turns.restUntil != 0 {
 			c.wake(d.turnTimer())
 		}
-		if d.gather.until != 0 {
-			c.wake(d.gather.timer(c.now))
-		}
 		d.answerTimer()
 		c.wake(d.recordTimer())
 		if d.seen.needsTimer(d.written) {

@@ -127,30 +127,3 @@ func TestStreamDoesNotWaitAtANewExtent(t *testing.T) {
 		}, withLog(16, extents))
 	}
 }
-
-// Where a transaction takes far longer than a write, all writers share each transaction, and do not form two groups that
-// take turns. Where it does not, no transaction waits for them. Nor does one in a cluster, whose Secondaries have such groups.
-func TestMissesGatherForOneTransaction(t *testing.T) {
-	const writers, writes, extents = 8, 160, 200
-	for name, c := range map[string]struct {
-		nodes                int
-		write, waitsPerRound int64
-	}{
-		"quick writes": {2, diskWait / 10, 1},
-		"slow writes":  {2, 2 * diskWait, 3},
-		"a cluster":    {3, diskWait / 10, 2},
-	} {
-		playUnmended(t, c.nodes, func(s *stage) {
-			s.countWaits()
-			for _, n := range s.Nodes {
-				d := n.vols[0].disk
-				d.takes = func(*replication.DiskIO) int64 { return c.write + s.rng.Between(0, diskWait/20) }
-				d.metaDelay = func(*replication.MetaIO) int64 { return 0 }
-			}
-			began := s.now
-			s.keepWriting(writers, writes, 8, func(i int) unit.Sector { return unit.Extent(1 + i).Sector() })
-			took, most := (s.now-began)/(writes/writers), c.waitsPerRound*diskWait+diskWait*3/4
-			s.expect(took <= most, "%s: a round of all writers takes %d ns, and not at most %d", name, took, most)
-		}, withLog(extents, extents))
-	}
-}

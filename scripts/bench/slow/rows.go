@@ -20,7 +20,6 @@ type row struct {
 	outside     bool // It writes outside the activity log.
 	counted     bool // Its sequential waits are counted, too.
 	slowdown    int  // The least, because the lab cannot carry the full rate of a stream.
-	slower      int  // If it is not 0, it multiplies the slowdown. The lab would take longer for many requests than their waits.
 	ops         int  // If it is not 0, so many ops are measured however long they take.
 
 	// run takes the place of op. It calls measured around what counts, which returns the number of ops.
@@ -39,7 +38,7 @@ var rows = []row{
 	{name: "protocol-a", title: "4 KiB write under protocol A", op: (*player).write, protocolA: true},
 	{name: "miss", title: "write that misses the activity log", op: (*player).miss, outside: true, counted: true},
 	{name: "miss-cluster", title: "the same with three nodes", op: (*player).miss, outside: true, cluster: true, counted: true},
-	{name: "scatter", title: "32 random writes at once, outside the log", op: (*player).miss, outside: true, depth: 32, slower: 4, ops: 12 * 32},
+	{name: "scatter", title: "32 random writes at once, outside the log", op: (*player).miss, outside: true, depth: 32},
 	{name: "stream", title: "sequential stream", op: (*player).stream, outside: true, bytes: streamBytes, depth: 4, slowdown: 10, ops: streamOps},
 	{name: "pgbench", title: "`pgbench` on ext4, 4 clients", run: (*player).pgbench},
 	{name: "discard", title: "discard of 1 TiB, as by `mkfs` or `fstrim`", run: (*player).discard, timed: true},

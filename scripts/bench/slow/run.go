@@ -190,7 +190,7 @@ func (p *player) warmUp(t task) error {
 	return err
 }
 
-func (t task) slowdown() int { return max(t.column.Slowdown, t.row.slowdown, 1) * max(t.row.slower, 1) }
+func (t task) slowdown() int { return max(t.column.Slowdown, t.row.slowdown, 1) }
 
 // prepare brings the activity log into its usual state: it has the hot extents, and a miss has to evict another one.
 func (p *player) prepare(r row) error {
