@@ -98,27 +98,29 @@ func (c *cluster) compareLogs(medium string, within int64, depth int) {
 	}
 }
 
-// fio writes at random within the first so many GiB of a volume.
+// fio writes at random within the first so many GiB of a volume, unless more asks for other work.
 func (c *cluster) fio(volume int, within int64, depth int, more ...string) sample {
 	a := c.Nodes[0]
 	before := c.logWrites(a, volume)
 	text, err := exec.Command("fio", append([]string{"--name=bench", "--ioengine=nbd", "--uri=nbd+unix:///?socket=" + a.Socket(native.Minor(0, volume)), "--rw=randwrite", "--bs=4k",
 		fmt.Sprintf("--iodepth=%d", depth), fmt.Sprintf("--size=%dg", within), "--norandommap=1", "--randrepeat=0", "--output-format=json"}, more...)...).Output()
+	type figures struct {
+		IOPS   float64
+		Count  float64                                 `json:"total_ios"`
+		Waited struct{ Percentile map[string]float64 } `json:"clat_ns"`
+	}
 	var result struct {
-		Jobs []struct {
-			Write struct {
-				IOPS   float64
-				Count  float64                                 `json:"total_ios"`
-				Waited struct{ Percentile map[string]float64 } `json:"clat_ns"`
-			}
-		}
+		Jobs []struct{ Read, Write figures }
 	}
 	if err == nil {
 		err = json.Unmarshal(text[max(0, bytes.IndexByte(text, '{')):], &result) // Warnings may come first.
 	}
-	if err != nil || len(result.Jobs) != 1 || result.Jobs[0].Write.Count == 0 {
+	if err != nil || len(result.Jobs) != 1 || result.Jobs[0].Write.Count+result.Jobs[0].Read.Count == 0 {
 		c.t.Fatalf("fio: %v\n%s", err, text)
 	}
 	w := result.Jobs[0].Write
+	if w.Count == 0 {
+		w = result.Jobs[0].Read
+	}
 	return sample{rate: w.IOPS, p99: w.Waited.Percentile["99.000000"] / 1e3, logWrites: float64(c.logWrites(a, volume)-before) / w.Count}
 }
