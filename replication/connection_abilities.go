@@ -144,6 +144,12 @@ func (n *Connection) toleratesStandIn() bool { return n.keepsFindings() }
 // tellsGuesses reports whether the peer knows P_RS_GUESSED; see resync_guesses.go.
 func (n *Connection) tellsGuesses() bool { return n.has(wire.FFGuesses) }
 
+// takesOffersOfCopies reports whether a source that cannot read a block may be offered the target's copy; see
+// resync_stored_sum.go. The feature bit of the guesses also stands for this ability.
+func (n *Connection) takesOffersOfCopies() bool {
+	return n.tellsGuesses() && n.keepsFindings() && n.has(wire.FFThinResync|wire.FFSplit)
+}
+
 // answersLooks reports whether the peer knows P_LOOK, so that a bad sector can be mended beside it. As the target of a
 // resync, such a peer also asks again for a block that we could not read.
 func (n *Connection) answersLooks() bool { return n.has(wire.FFLooks) }

@@ -59,6 +59,7 @@ type peerReq struct {
 	csum      bool // It is a resync request of the peer that came with a checksum.
 	thin      bool // It is a resync request of the peer that may be answered by P_RS_DEALLOCATED.
 	kept      bool // It is a resync request for a block that the target keeps; see verify_findings.go.
+	isOffer   bool // It is a resync request by which the target offers its own copy; see resync_stored_sum.go.
 	mapFirst  bool // A thin request for which the map of holes is asked before the range is read.
 	held      bool // It is a resync request that waits in favour of the applications; see pace.
 	overtaken bool // A later write has made its data worthless.

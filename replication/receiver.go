@@ -314,11 +314,12 @@ func (c *Core) onDataRequest(n *Connection, p *PeerDevice, ev *Event) error {
 	r.op, r.sector, r.bytes, r.id = OpRead, k.Sector, k.Size, k.BlockID
 	r.thin = k.Code == wire.PRSThinReq
 	r.kept = kind == prRSRead && k.BlockID == idOfKept
-	if k.Code == wire.PCSumRSRequest && n.net.CsumsAlg != "" {
+	r.isOffer = k.Code == wire.PCSumRSRequest && k.BlockID == idOfOffer && k.Size == unit.BlockSize && n.takesOffersOfCopies()
+	if k.Code == wire.PCSumRSRequest && (n.net.CsumsAlg != "" || r.isOffer) {
 		r.csum = true
 		c.preqs.keep(r, k.Digest)
 	}
-	r.mapFirst = r.thin && d.limits.Thin
+	r.mapFirst = r.thin && d.limits.Thin || r.isOffer
 	p.unacked++
 	c.startPeerReq(r)
 	return nil

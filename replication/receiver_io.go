@@ -130,7 +130,7 @@ func (c *Core) startPeerRead(r *peerReq) {
 	io := DiskIO{Vol: d.vol, Op: OpRead, Sector: r.sector, Bytes: r.bytes, ID: makeID(idPeerReq, 0, r.gen, r.idx),
 		Sum: r.sumAlg(), Zero: r.thin, MapOnly: r.mapFirst}
 	switch {
-	case r.kind == prRSRead && d.bad.HasJustFailed(look.Span(r.span()), c.now) && r.goesPastBadSectors():
+	case r.kind == prRSRead && !r.isOffer && d.bad.HasJustFailed(look.Span(r.span()), c.now) && r.goesPastBadSectors():
 		c.goPastBadSector(r)
 		return
 	case r.kind == prCSum && d.bad.MayFailSlowly(look.Span(r.span())):

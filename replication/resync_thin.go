@@ -72,7 +72,9 @@ func (c *Core) onRSSplit(n *Connection, p *PeerDevice, ev *Event) error {
 	}
 	if r.bytes > unit.BlockSize {
 		p.rs.Split(r.span(), unit.SectorsOf(uint64(PieceSize(r.bytes))), k.BlockID)
-	} else { // Only a bad sector makes a source split a single block.
+	} else if c.offerOwnCopy(r) { // Only a bad sector makes a source split a single block.
+		return nil
+	} else {
 		p.rs.SourceCannotRead(c.now)
 	}
 	p.traffic.Answered(r.sectors())
@@ -109,7 +111,9 @@ func (c *Core) split(r *peerReq, filled uint64) {
 func (c *Core) mapRead(r *peerReq, ev *Event) {
 	r.p.dev.localDone()
 	r.mapFirst = false
-	if ev.Zero {
+	if r.isOffer {
+		c.answerOffer(r, ev.Sum)
+	} else if ev.Zero {
 		c.serveResync(r, ev)
 	} else if r.orphan {
 		c.putPeerReq(r)
@@ -135,6 +139,8 @@ func (p *PeerDevice) clearing(io *DiskIO) {
 // sumAlg returns the digest algorithm for the data that the request reads, or "" if it needs no digest.
 func (r *peerReq) sumAlg() string {
 	switch net := &r.p.conn.net; {
+	case r.isOffer:
+		return StoredSum
 	case r.proof == byCRC:
 		return net.VerifyAlg
 	case r.proof == fetched:
@@ -191,7 +197,8 @@ func (c *Core) requestByCSum(r *peerReq, sum []byte) {
 		return
 	}
 	r.kind, r.op = prRequest, OpWrite
-	if r.buf != 0 {
+	isOffered := r.isOffer && sum != nil
+	if r.buf != 0 && !isOffered {
 		c.out.Free = append(c.out.Free, r.buf)
 		r.buf = 0
 	}
@@ -205,6 +212,9 @@ func (c *Core) requestByCSum(r *peerReq, sum []byte) {
 	if sum != nil {
 		k.Digest = c.preqs.sums[r.idx].bytes()
 	}
+	if isOffered {
+		k.BlockID = idOfOffer
+	}
 }
 
 // serveResync answers a resync request of the target, either with the data or with the reason why they are
@@ -214,10 +224,10 @@ func (c *Core) serveResync(r *peerReq, ev *Event) {
 		return
 	}
 	p := r.p
-	if c.isCluster() && p.conn.sendsStandings() && !r.orphan && p.conn.usable() {
-		p.tell(!p.dev.place.leads) // The target must know which stamp the answer's data belong to.
-	}
 	isAnswered := !r.orphan && p.conn.usable()
+	if isAnswered {
+		p.tellStampOfAnswer()
+	}
 	if isAnswered && r.kept && p.keeps(r.sector, r.end(), true) {
 		c.answerAsKept(r)
 		return
@@ -242,6 +252,13 @@ func (c *Core) serveResync(r *peerReq, ev *Event) {
 		return
 	}
 	c.replyData(r)
+}
+
+// tellStampOfAnswer tells the target of a cluster which stamp the data of our next answer belong to.
+func (p *PeerDevice) tellStampOfAnswer() {
+	if p.dev.c.isCluster() && p.conn.sendsStandings() {
+		p.tell(!p.dev.place.leads)
+	}
 }
 
 // mayNotHaveCounted reports whether the requested range has a third node's write that may not be in the target's stamp.

@@ -2,6 +2,7 @@ package replication
 
 import (
 	"errors"
+
 	"github.com/urbd/urbd/replication/look"
 
 	"github.com/urbd/urbd/replication/internal/findings"
@@ -194,6 +195,8 @@ func (c *Core) answerAsKept(r *peerReq) {
 func (c *Core) onRSKept(_ *Connection, p *PeerDevice, ev *Event) error {
 	r := p.takeRequest(ev.Packet.Sector, ev.Packet.Size)
 	switch {
+	case r != nil && r.isOffer:
+		return c.writeOwnCopy(r, ev)
 	case r == nil || !r.kept:
 		return errors.New("no request for a kept block waits for it")
 	case r.isStale():

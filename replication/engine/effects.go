@@ -91,6 +91,9 @@ func (e *Engine) startMeta(m *replication.MetaIO) {
 // operations that need one wait behind it.
 func (e *Engine) startDisk(d *replication.DiskIO) {
 	switch {
+	case d.MapOnly && d.Sum == replication.StoredSum:
+		e.attached(d.Vol).lookUpSum(d.ID, d.Sector.Bytes())
+		return
 	case d.Op != replication.OpRead && d.Op != replication.OpWrite:
 		e.submit(d, nil, 0)
 		return

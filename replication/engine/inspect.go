@@ -1,9 +1,11 @@
 package engine
 
 import (
+	"encoding/binary"
 	"fmt"
 
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/checksum"
 	"github.com/urbd/urbd/replication/look"
 )
 
@@ -22,6 +24,9 @@ type sums []struct {
 // sum returns the function of an algorithm. The options were checked when they were set, so an unknown
 // algorithm is a bug of ours.
 func (e *Engine) sum(alg string) SumFunc {
+	if alg == replication.StoredSum {
+		return appendStoredSum
+	}
 	for i := range e.sums {
 		if e.sums[i].alg == alg {
 			return e.sums[i].sum
@@ -72,4 +77,24 @@ func allZero(b []byte) bool {
 		}
 	}
 	return true
+}
+
+func appendStoredSum(dst, block []byte) []byte {
+	return binary.BigEndian.AppendUint32(dst, uint32(checksum.Of(block)))
+}
+
+// lookUpSum answers a DiskIO that asks for the stored checksum of the block at the byte off.
+func (v *volume) lookUpSum(id replication.IOID, off uint64) {
+	sums := make([]byte, checksum.SumBytes)
+	tell := func(r checksum.Result) {
+		ev := v.e.event(replication.EvDiskDone)
+		ev.Vol, ev.ID = v.vol, id
+		if sum := checksum.At(sums, 0); r.Errno == 0 && sum != checksum.Unknown {
+			ev.Sum = binary.BigEndian.AppendUint32(nil, uint32(sum))
+		}
+		v.e.step()
+	}
+	if v.askSums(checksum.Request{Kind: checksum.Lookup, Off: off, Bytes: checksum.BlockBytes, Mem: sums}, tell) != nil {
+		tell(checksum.Result{})
+	}
 }

@@ -162,3 +162,33 @@ func TestResyncFromCrashed04(t *testing.T) {
 	scrub(t, beta, command, 0)
 	diskHas(t, 0, pattern(0, 2*mib), alpha, beta)
 }
+
+// With checksums the survivor's rot is not copied. The crashed node's own copies fit the survivor's checksums, so the resync
+// ends, and mends the survivor. That holds for a bad sector too. The crashed node's rot has no checksum, and is saved.
+func TestResyncAfterCrashWithChecksums(t *testing.T) {
+	c := native.New(t, native.Options{DiskMB: 16, Checksums: true, Faults: true})
+	alpha, beta := c.Nodes[0], c.Nodes[1]
+	fill(t, c, 4).Close()
+	crash(c, alpha)
+	put(t, beta.Disk(0), rotten(1), mib, mib+block)
+	if err := beta.Disk(0).Fault().Spoil(3 * mib); err != nil {
+		t.Fatal(err)
+	}
+	beta.Run("urbdadm", "primary", "--force", r0)
+	alpha.Boot()
+	alpha.Run("urbdadm", "up", r0)
+	c.InSync()
+	diskHas(t, 0, pattern(0, 4*mib), alpha)
+	scrub(t, beta, r0, 0)
+	diskHas(t, 0, pattern(0, 4*mib), beta)
+	scrub(t, alpha, "r0 --list-saved", 0, "no saved blocks")
+
+	beta.Run("urbdadm", "secondary", r0)
+	promote(t, alpha)
+	write(t, c, 0, 0, pattern(0, block))
+	crash(c, alpha)
+	put(t, alpha.Disk(0), rotten(2), 2*mib)
+	returnAsSource(t, c, 0, pattern(0, block))
+	scrub(t, beta, awaitSaved(t, beta, 2*mib), 0)
+	diskHas(t, 0, pattern(0, 4*mib), alpha, beta)
+}

@@ -1,0 +1,62 @@
+package replication
+
+import (
+	"errors"
+
+	"github.com/urbd/urbd/replication/internal/interval"
+	"github.com/urbd/urbd/replication/unit"
+	"github.com/urbd/urbd/transport/wire"
+)
+
+// This file lets a resync pass a block that its source cannot read, if the target has that block already.
+//
+// The target reads its own copy, and offers that copy's checksum. The source reads no data, and compares the offer with the
+// checksum that it has stored. If the two are equal it answers P_RS_KEPT, and the target writes what it has read as if the
+// source had sent it. So all rules for the data of a resync hold. The source's block is mended afterwards like any other.
+
+// StoredSum names to the shell the checksum that a disk stores for a block. A read of one block computes it from the data.
+// With MapOnly the shell reads no data, and gives the stored checksum in Event.Sum, or nothing if it knows none.
+const StoredSum = "stored checksum"
+
+// idOfOffer is the block id of a P_CSUM_RS_REQUEST whose digest is by StoredSum.
+const idOfOffer = wire.IDSyncer - 6
+
+// offerOwnCopy repeats as an offer a request for one block that the source could not read, and reports whether it does.
+func (c *Core) offerOwnCopy(r *peerReq) bool {
+	p := r.p
+	if r.isOffer || r.bytes != unit.BlockSize || !p.conn.takesOffersOfCopies() {
+		return false
+	}
+	c.releasePeerReq(r)
+	if p.dev.active.Overlaps(r.sector, r.end(), interval.Any) || p.contested(r.sector, r.end()) {
+		return false
+	}
+	r.take(interval.Request)
+	r.kind, r.op, r.isOffer, r.kept = prCSum, OpRead, true, false
+	c.startPeerReq(r)
+	return true
+}
+
+// answerOffer answers the target's offer, when the shell has looked up our stored checksum.
+func (c *Core) answerOffer(r *peerReq, stored []byte) {
+	p := r.p
+	switch {
+	case r.orphan || !p.conn.usable():
+		c.putPeerReq(r)
+	case c.preqs.sums[r.idx].is(stored) && p.dev.readResult(0) == 0:
+		p.tellStampOfAnswer()
+		p.endFindings(r.sector, r.end())
+		c.answerAsKept(r)
+	default:
+		c.goPastBadSector(r)
+	}
+}
+
+// writeOwnCopy takes the source's answer that the copy which we have offered is right.
+func (c *Core) writeOwnCopy(r *peerReq, ev *Event) error {
+	if r.buf == 0 {
+		return errors.New("no copy of that block was offered")
+	}
+	ev.Buf, r.buf = r.buf, 0
+	return c.resyncReply(r.p, ev, r.bytes, OpWrite)
+}
