@@ -17,6 +17,7 @@ import (
 	"github.com/urbd/urbd/internal/ondisk/lastknown"
 	"github.com/urbd/urbd/internal/ondisk/verifies"
 	"github.com/urbd/urbd/internal/provision/confedit"
+	"github.com/urbd/urbd/internal/scrub/rescued"
 	"github.com/urbd/urbd/internal/scrub/scrubbed"
 	"github.com/urbd/urbd/internal/textfile"
 )
@@ -89,7 +90,7 @@ func (a *agent) writeText(text []byte) error {
 func (a *agent) removeResource() error {
 	name := a.job.Resource
 	if err := errors.Join(a.removeVotes(), knowndisks.Open(folders.VarLib).Forget(name), verifies.Store(verifies.File(folders.VarLib, name), nil),
-		scrubbed.ForgetRecord(folders.VarLib, name), unfinished.Forget(folders.VarLib, name)); err != nil {
+		rescued.Forget(scrubbed.Dir(folders.VarLib, name)), scrubbed.ForgetRecord(folders.VarLib, name), unfinished.Forget(folders.VarLib, name)); err != nil {
 		return err
 	}
 	d, err := a.definition()

@@ -45,6 +45,10 @@ func TestManual_Scrub(t *testing.T) {
 	enter("urbdadm scrub all", "0", "All copies are equal")
 	enter("urbdadm scrub all --if-due", "0", "No scrub is due")
 	enter("urbdadm scrub demo/0 --give-up 7341056", "0")
+	// No node has crashed here. The package scrub/e2e has the stories in which one has.
+	enter("urbdadm scrub demo --list-saved --verbose", "0", "at offset 32768 of volume 0")
+	enter("urbdadm scrub demo/0 --bring-back 1048576", "2", "no resync has saved the block")
+	enter("urbdadm scrub demo/0 --bring-back 1048576 --keep alpha", "2", "no resync has saved the block")
 
 	for _, command := range regexp.MustCompile("urbdadm scrub [^`'\n]*").FindAllString(string(page), -1) {
 		if !slices.Contains(typed, strings.TrimSpace(command)) {

@@ -39,6 +39,9 @@ var summaryFile = stored.Kind{Next: "'urbdadm scrub --list-saved' still finds th
 // Dir returns the folder within that of a resource's scrubs.
 func Dir(scrubs string) string { return filepath.Join(scrubs, "resyncs") }
 
+// Forget removes the folder of a resource that is gone. Nobody has asked for these blocks, so nobody would remove them.
+func Forget(scrubs string) error { return os.RemoveAll(Dir(scrubs)) }
+
 // Summary is what one resync has saved.
 type Summary struct {
 	ID     uint64               `json:"-"`
