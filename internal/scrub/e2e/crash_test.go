@@ -139,6 +139,7 @@ func TestResyncAfterCrashInACluster(t *testing.T) {
 	alpha.Run("urbdadm", "up", r0)
 	c.InSync()
 	scrub(t, alpha, awaitSaved(t, alpha, mib), 0)
+	c.InSync()
 	diskHas(t, 0, pattern(0, 2*mib), alpha, beta)
 }
 
@@ -179,8 +180,12 @@ func TestResyncAfterCrashWithChecksums(t *testing.T) {
 	alpha.Run("urbdadm", "up", r0)
 	c.InSync()
 	diskHas(t, 0, pattern(0, 4*mib), alpha)
-	scrub(t, beta, r0, 0)
-	diskHas(t, 0, pattern(0, 4*mib), beta)
+	lab.Eventually(t, patience, "beta is mended", func() error {
+		if left, err := beta.Disk(0).Fault().BadSectors(); left > 0 || err != nil {
+			return fmt.Errorf("it has %d bad sectors (%v)", left, err)
+		}
+		return compareDisk(beta, 0, pattern(0, 4*mib))
+	})
 	scrub(t, alpha, "r0 --list-saved", 0, "no saved blocks")
 
 	beta.Run("urbdadm", "secondary", r0)

@@ -86,17 +86,23 @@ func put(t testing.TB, d *lab.Disk, data []byte, offsets ...int64) {
 func diskHas(t *testing.T, at int64, want []byte, nodes ...*native.Node) {
 	t.Helper()
 	for _, n := range nodes {
-		f, err := n.Disk(0).Store()
-		if err != nil {
+		if err := compareDisk(n, at, want); err != nil {
 			t.Fatal(err)
 		}
-		got := make([]byte, len(want))
-		_, err = f.ReadAt(got, at)
-		f.Close()
-		if err != nil || !bytes.Equal(got, want) {
-			t.Fatalf("the disk of %s has %x… at offset %d, and not %x… (%v)", n.Name, got[:4], at, want[:4], err)
-		}
 	}
+}
+
+func compareDisk(n *native.Node, at int64, want []byte) error {
+	f, err := n.Disk(0).Store()
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	got := make([]byte, len(want))
+	if _, err = f.ReadAt(got, at); err != nil || !bytes.Equal(got, want) {
+		return fmt.Errorf("the disk of %s has %x… at offset %d, and not %x… (%v)", n.Name, got[:4], at, want[:4], err)
+	}
+	return nil
 }
 
 // scrub runs "urbdadm scrub" with some arguments, and checks its exit code and that it says some texts.
