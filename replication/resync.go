@@ -187,10 +187,10 @@ func (c *Core) resyncReply(p *PeerDevice, ev *Event, bytes uint32, op Op) error 
 		d.saveMarks()
 	}
 	p.noteSourcePosition()
-	c.releasePeerReq(r)
 	if r.buf != 0 { // It has the copy that we have offered in vain.
 		c.out.Free = append(c.out.Free, r.buf)
 	}
+	c.releasePeerReq(r)
 	r.kind, r.op, r.buf = prRSWrite, op, ev.Buf
 	r.guessed = r.guessesOfAnswer()
 	r.wantAL = mustLog && d.needsAL()

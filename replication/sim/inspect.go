@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/checksum"
 	"github.com/urbd/urbd/replication/look"
 )
 
@@ -28,6 +29,8 @@ func inspect(io *replication.DiskIO, data []uint64, ev *replication.Event) {
 	}
 	if io.Sum == look.Algorithm {
 		ev.Sum = sumOfLook(data)
+	} else if io.Sum == replication.StoredSum {
+		ev.Sum = binary.BigEndian.AppendUint32(nil, uint32(checksum.Of(bytesOf(data))))
 	} else if strings.HasPrefix(io.Sum, "crc") {
 		ev.Sum = binary.BigEndian.AppendUint32(nil, crc)
 	} else if io.Sum != "" {

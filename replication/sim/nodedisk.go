@@ -64,6 +64,7 @@ type outcome struct {
 	isHole bool
 	data   []uint64 // What a read has brought.
 	check  look.Check
+	stored []byte // The checksum that was looked up.
 }
 
 // startDisk does one operation on data for the core.
@@ -164,7 +165,7 @@ func (v *Volume) finish(io *replication.DiskIO, x *write) (o outcome) {
 // tell gives the core the end of an operation.
 func (v *Volume) tell(io *replication.DiskIO, o outcome) {
 	n := v.n
-	ev := replication.Event{Kind: replication.EvDiskDone, ID: io.ID, Errno: o.errno, Zero: o.isHole, Check: o.check}
+	ev := replication.Event{Kind: replication.EvDiskDone, ID: io.ID, Errno: o.errno, Zero: o.isHole, Check: o.check, Sum: o.stored}
 	if o.errno != 0 {
 		if io.Op != replication.OpRead {
 			v.noteFailedWrite()

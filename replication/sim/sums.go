@@ -2,6 +2,7 @@ package sim
 
 import (
 	"bytes"
+	"encoding/binary"
 	"slices"
 
 	"github.com/urbd/urbd/replication"
@@ -135,6 +136,8 @@ func (s *storedSums) start(io *replication.DiskIO) {
 		r.Kind = checksum.WriteZeroes
 	case io.Reading == look.Forgetting:
 		r.Kind = checksum.Forget
+	case io.MapOnly && io.Sum == replication.StoredSum:
+		r.Kind, r.Mem = checksum.Lookup, make([]byte, checksum.SumBytes)
 	case io.MapOnly:
 		r.Kind = checksum.FindHole
 	default:
@@ -244,6 +247,12 @@ func (s *storedSums) Finish(id uint64, result checksum.Result) {
 	switch r.Kind {
 	case checksum.FindHole, checksum.Forget:
 		o = outcome{isHole: r.isHole && result.Errno == 0}
+	case checksum.Lookup:
+		if sum := checksum.At(r.Mem, 0); result.Errno == 0 && sum != checksum.Unknown {
+			s.v.n.w.Cover["checksums: one is looked up for a target's copy"]++
+			o.stored = binary.BigEndian.AppendUint32(nil, uint32(sum))
+		}
+		o.errno = 0
 	case checksum.Examine, checksum.Learn:
 		if o.check = look.Fits; result.Lacks {
 			o.check = look.Lacks
