@@ -117,7 +117,7 @@ func (d *digest) effects(now int64, node uint8, fx *replication.Effects) {
 	}
 	for _, r := range fx.Resize {
 		begin(10)
-		d.add(uint64(r.Vol))
+		d.add(uint64(r.Vol), uint64(r.Size), flags(r.TooSmall))
 	}
 	for _, k := range fx.Knock {
 		begin(11)
