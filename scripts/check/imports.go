@@ -91,6 +91,7 @@ var rules = []rule{
 	{dir: "internal/backup/farcopy", allow: []string{"internal/..."}},
 	{dir: "internal/backup/unfinished", allow: []string{"control", zerolog}},
 	{dir: "internal/backup/verbs", allow: toolParts},
+	{dir: "internal/checksums/salvage", allow: []string{"internal/view", "replication/unit"}},
 	{dir: "internal/checksums/verbs", allow: toolParts},
 	{dir: "internal/health", allow: []string{"control", "control/genl", "internal/backup/farcopy", "internal/health/logbook", "internal/scrub/rescued", "internal/service/servicefile", "replication/forecast", "replication/state"}},
 	{dir: "internal/health/allnodes", allow: toolParts},

@@ -27,9 +27,14 @@ var checksumsVerb = verb.Verb{Name: "checksums", Run: run, TakesResources: true,
 		{Name: "remove", Arg: getopt.None, Help: "Take the checksums from the disks of all nodes, through ssh. The volume may then grow over their room."},
 		{Name: "only-here", Arg: getopt.None, Help: "With --add or --remove, change only the disks of this node."},
 		{Name: "forget", Arg: getopt.None, Help: "Forget all checksums of this node's disks, and learn them again. It is for a lower disk that was written directly."},
+		{Name: "copy-out", Arg: getopt.Required, Help: "Write each disk's copy of the block at this OFFSET in bytes to a file, even if it fails its checksum."},
+		{Name: "to", Arg: getopt.Required, Help: "With --copy-out, put the files into this FOLDER."},
+		{Name: "accept", Arg: getopt.Required, Help: "Let this node's copy of the block at this OFFSET count as good, if no disk has a good copy."},
+		{Name: "length", Arg: getopt.Required, Help: "With --copy-out or --accept, take all blocks in a range of this SIZE, such as 64K."},
+		{Name: "yes", Arg: getopt.None, Help: "With --accept, do not ask."},
 	}}
 
-var modes = verb.Modes{"": nil, "add": {"only-here"}, "remove": {"only-here"}, "forget": nil}
+var modes = verb.Modes{"": nil, "add": {"only-here"}, "remove": {"only-here"}, "forget": nil, "copy-out": {"to", "length"}, "accept": {"length", "yes"}}
 
 // command is one run of the verb.
 type command struct {
@@ -50,6 +55,8 @@ func run(call *verb.Call) int {
 	switch mode {
 	case "":
 		return c.show()
+	case "copy-out", "accept":
+		return c.salvage(mode)
 	case "forget":
 		return c.changeHere(mode)
 	}

@@ -1,0 +1,32 @@
+package view
+
+import (
+	"errors"
+
+	"github.com/urbd/urbd/internal/view/protocol"
+)
+
+// This file has what an administrator asks about a block of which no disk has a good copy. It needs no view.
+
+// Copy is a block on one disk.
+type Copy = protocol.Copy
+
+// CopiesOf returns the block at an offset as each UpToDate disk in reach has it, whether or not it fits its checksum.
+func CopiesOf(resource string, volume int, offset int64) ([]Copy, error) {
+	return askForCopies(protocol.Request{Resource: resource, CopiesOf: &protocol.Block{Volume: volume, Offset: offset}})
+}
+
+// Accept makes this node's copy of a block the good one, if that is rotten and no other copy is good. It returns the copies
+// that were there before.
+func Accept(resource string, volume int, offset int64) ([]Copy, error) {
+	return askForCopies(protocol.Request{Resource: resource, Accept: &protocol.Block{Volume: volume, Offset: offset}})
+}
+
+func askForCopies(request protocol.Request) ([]Copy, error) {
+	request.Force = true // A daemon of 0.4 answers with a view, and would otherwise give its reasons against that.
+	answer, err := ask(request, protocol.MendPatience+answerPatience)
+	if err == nil && len(answer.Copies) == 0 {
+		err = errors.New("the daemon is of a release that knows no checksums. Run urbd upgrade")
+	}
+	return answer.Copies, err
+}
