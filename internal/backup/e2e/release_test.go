@@ -21,6 +21,9 @@ func TestStoredBy04(t *testing.T) {
 		states[i] = contentOf(t, c, 0)
 		alpha.Run(filepath.Join(released, "urbdadm"), "backup", r0, folder)
 	}
+	second := t.TempDir() + "/r0" // A daemon of 0.4 offers no checksums, and must not be asked for them.
+	adm(t, alpha, "", "backup r0 "+second, 0)
+	expectNewest(t, alpha, second, states[1])
 	for _, n := range c.Nodes {
 		n.Upgrade()
 		c.InSync()
