@@ -75,11 +75,11 @@ func newCluster(t *testing.T, r resource) *cluster {
 		h.program = cmp.Or(r.program, "urbd")
 		h.start()
 		if !r.kept && (!r.client || h == c.b) {
-			args := []string{"create-md", "--force", "all"}
+			args := []string{"create-md", "--force"}
 			if r.sums {
 				args = append(args, "--checksums")
 			}
-			h.adm(args...)
+			h.adm(append(args, "all")...)
 		}
 	})
 	return c

@@ -126,9 +126,9 @@ func (m *member) createMetaData(first bool) {
 
 // createPlainMetaData leaves a disk without a generation, so it needs a full resync.
 func (m *member) createPlainMetaData(volume int) {
-	command := []string{"urbdadm", "--max-peers", "7", "--", "--force", "create-md", fmt.Sprint("r0/", volume)}
+	command := []string{"urbdadm", "--max-peers", "7", "--", "--force"}
 	if hasChecksums() && !m.hasExternalMetaData {
 		command = append(command, "--checksums")
 	}
-	m.Run(command...)
+	m.Run(append(command, "create-md", fmt.Sprint("r0/", volume))...)
 }
