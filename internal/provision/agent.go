@@ -88,9 +88,9 @@ func (a *agent) do(q *request, r *reply) (err error) {
 	case q.Step == stepPrimary:
 		err = a.runSoon("primary")
 	case q.Step == stepMeta:
-		err = a.makeMeta(q.Stamp, q.Need)
+		err = a.makeMeta(q)
 	case q.Step == stepStart:
-		if err = a.makeMeta(q.Stamp, q.Need); err == nil {
+		if err = a.makeMeta(q); err == nil {
 			err = a.bringUp()
 		}
 	case q.Step == stepConnect:
@@ -105,9 +105,9 @@ func (a *agent) do(q *request, r *reply) (err error) {
 
 // makeMeta writes the meta data, unless an earlier run has. The disks have to be as the plan
 // has shown them.
-func (a *agent) makeMeta(stamp, need uint64) error {
+func (a *agent) makeMeta(q *request) error {
 	s := a.survey
-	if s.Disk == nil || s.carrier().Stamp == stamp {
+	if s.Disk == nil || s.carrier().Stamp == q.Stamp {
 		return nil
 	}
 	disks, err := a.openDisks(os.O_RDWR)
@@ -123,7 +123,7 @@ func (a *agent) makeMeta(stamp, need uint64) error {
 		return errors.New("a disk has changed or come into use since the plan was made, and was left as it is. Check it with 'lsblk'")
 	}
 	dev, shape := disks.carrier(a.job.Slots)
-	if err := createMeta(dev, fitted(shape, need), stamp); err != nil {
+	if err := createMeta(dev, fitted(shape, q.Need), q.Stamp, q.Sums); err != nil {
 		return fmt.Errorf("making meta data on %s: %w", dev.Name(), err)
 	}
 	return nil

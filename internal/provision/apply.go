@@ -177,7 +177,7 @@ func (c *change) prepare(p *participant) error {
 		}
 	}
 	for _, d := range t.newDisks {
-		q := changeRequest{Volume: d.volume, Slots: d.slots, Need: d.need, Stamp: c.stamp(p, d.volume), Disk: d.data, MetaDisk: d.meta}
+		q := changeRequest{Volume: d.volume, Slots: d.slots, Need: d.need, Sums: d.sums, Stamp: c.stamp(p, d.volume), Disk: d.data, MetaDisk: d.meta}
 		if _, err := p.do(stepPrepare, q); err != nil {
 			return err
 		}

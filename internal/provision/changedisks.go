@@ -53,9 +53,13 @@ func measure(path string) *diskFacts {
 // daemon knows only the room that it had at the attach.
 func measureAttached(r *control.Resource) (sector uint32, room uint64) {
 	for _, v := range attachedVolumes(r) {
-		d := newDisk{data: measure(v.Disk), meta: measure(v.MetaDisk), slots: r.Device(uint32(v.Number)).Facts.Slots}
+		now := r.Device(uint32(v.Number))
+		d := newDisk{data: measure(v.Disk), meta: measure(v.MetaDisk), slots: now.Facts.Slots}
+		if now.Facts.WantsSums {
+			d.sums = &sumsWish{Needs: now.Stats.Size << 9}
+		}
 		if d.data != nil {
-			sector, room = max(sector, d.data.Sector), d.room()
+			sector, room = max(sector, d.data.Sector), d.offer()
 		}
 	}
 	return sector, room
@@ -106,7 +110,7 @@ func (a *agent) prepareDisk(q *changeRequest) error {
 		return errors.New("a disk has changed or come into use since the plan was made, and was left as it is. Check it with 'lsblk'")
 	}
 	dev, shape := disks.carrier(q.Slots)
-	if err := createMeta(dev, fitted(shape, q.Need), q.Stamp); err != nil {
+	if err := createMeta(dev, fitted(shape, q.Need), q.Stamp, q.Sums); err != nil {
 		return fmt.Errorf("making meta data on %s: %w", dev.Name(), err)
 	}
 	return nil

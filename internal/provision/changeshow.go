@@ -120,6 +120,7 @@ func (c *change) details(s reshape.Stage) (lines []string) {
 	for _, d := range t.newDisks {
 		lines = append(lines, d.destroyed...)
 		add("%s (%s) gets meta data with %d bitmap slots, and is overwritten with a copy of the volume.", d.Disk, prose.Size(d.data.Size), d.slots)
+		add("%s", c.spec.sumsStep(d.Disk, d.sums, d.shape()))
 	}
 	switch s.Change {
 	case reshape.Join:

@@ -2,9 +2,11 @@ package provision
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"os"
 
 	"golang.org/x/sys/unix"
@@ -12,6 +14,7 @@ import (
 	"github.com/urbd/urbd/internal/ondisk/signature"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/md/mdfile"
+	"github.com/urbd/urbd/replication/unit"
 )
 
 // blockDevice is a disk that is open.
@@ -100,14 +103,15 @@ func contentName(s signature.Signature) string {
 	return "data (" + s.Name + ")"
 }
 
-// outsideMeta returns the bytes before end that fresh meta data of a shape do not touch.
+// outsideMeta returns the bytes before end that fresh meta data of a shape and their checksums do not touch.
 func outsideMeta(shape md.Shape, end uint64) (from, to uint64) {
 	l, err := shape.Layout()
 	switch {
 	case err != nil:
 		return 0, end
 	case shape.Placement == md.Internal:
-		return 0, l.Bitmap
+		area, _ := mdfile.SumsArea(md.V09, l, mdfile.Needs{})
+		return 0, cmp.Or(area.Start, l.Bitmap)
 	}
 	return l.Bitmap, end
 }
@@ -135,13 +139,18 @@ func looksBlank(dev io.ReaderAt, from, to uint64) (bool, error) {
 	return true, nil
 }
 
-// createMeta writes fresh meta data. The stamp is in their superblock, which is written last.
-func createMeta(dev mdfile.Device, shape md.Shape, stamp uint64) error {
+// createMeta writes fresh meta data, with checksums unless sums is nil. The stamp is in their superblock, which is written last.
+func createMeta(dev mdfile.Device, shape md.Shape, stamp uint64, sums *sumsWish) error {
 	sb, err := md.New(md.V09, shape)
 	if err != nil {
 		return err
 	}
 	sb.DeviceUUID = stamp
-	_, err = mdfile.Create(mdfile.Place{Device: dev, Placement: shape.Placement, Capacity: shape.Capacity}, sb)
+	place := mdfile.Place{Device: dev, Placement: shape.Placement, Capacity: shape.Capacity}
+	if sums == nil {
+		_, err = mdfile.Create(place, sb)
+	} else {
+		_, err = mdfile.CreateWithSums(place, sb, unit.SectorsOf(sums.Needs), !sums.KeepsData, rand.Uint64())
+	}
 	return err
 }

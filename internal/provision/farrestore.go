@@ -212,9 +212,12 @@ func (a *agent) write(q *writeRequest) (err error) {
 
 // runSoon repeats a command of urbdadm about the resource, which the daemon refuses while nodes that have just met compare
 // their disks.
-func (a *agent) runSoon(command string) error {
+func (a *agent) runSoon(command string) error { return a.retry(command, a.job.Resource) }
+
+// retry runs urbdadm until it succeeds, or for as long as a connection may take.
+func (a *agent) retry(args ...string) error {
 	for deadline := time.Now().Add(connectLimit); ; time.Sleep(pollPeriod) {
-		if err := run(a.self, command, a.job.Resource); err == nil || time.Now().After(deadline) {
+		if err := run(a.self, args...); err == nil || time.Now().After(deadline) {
 			return err
 		}
 	}

@@ -1,6 +1,7 @@
 package provision
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -14,20 +15,25 @@ type newDisk struct {
 	volume
 	data, meta *diskFacts // meta is nil for internal meta data.
 	slots      uint32
-	need       uint64   // If it is not 0, the bitmap is made as coarse as it takes to leave so many bytes.
-	destroyed  []string // It has a sentence for each device with data that are given up.
+	need       uint64    // If it is not 0, the bitmap is made as coarse as it takes to leave so many bytes.
+	sums       *sumsWish // It is nil for a disk that is to have no checksums.
+	destroyed  []string  // It has a sentence for each device with data that are given up.
 }
 
 func (d *newDisk) carrier() *diskFacts { return (&survey{Disk: d.data, MetaDisk: d.meta}).carrier() }
 
-// room returns the bytes that the disk has for the volume.
-func (d *newDisk) room() uint64 {
-	shape := md.DefaultShape(md.Internal, d.data.Size, d.slots)
+func (d *newDisk) shape() md.Shape {
 	if d.meta != nil {
-		shape = md.DefaultShape(md.FlexExternal, d.meta.Size, d.slots)
+		return md.DefaultShape(md.FlexExternal, d.meta.Size, d.slots)
 	}
-	return min(d.data.Size, roomOf(fitted(shape, d.need)))
+	return fitted(md.DefaultShape(md.Internal, d.data.Size, d.slots), d.need)
 }
+
+// room returns the most bytes that the disk has for the volume. It gives its checksums up for them.
+func (d *newDisk) room() uint64 { return min(d.data.Size, roomOf(d.shape())) }
+
+// offer returns the bytes to which the volume may grow on the disk.
+func (d *newDisk) offer() uint64 { return cmp.Or(d.sums.roomBeside(d.shape()), d.room()) }
 
 // stamp is the device UUID by which a later run knows meta data that this one has made.
 func (c *change) stamp(p *participant, v volume) uint64 {
@@ -87,6 +93,7 @@ func (c *change) checkNewDisk(p *participant, d *newDisk) error {
 		return fmt.Errorf("%s has sectors of %d bytes, and the volume would get them too. But its data are made for sectors of %d bytes.\n"+
 			"Choose a disk with such sectors ('lsblk -o NAME,LOG-SEC' shows them)", d.Disk, d.data.Sector, sector)
 	}
+	d.sums = c.spec.sumsFor(d.data, d.meta, c.sizeOf(d.Number))
 	return c.chooseSlots(d)
 }
 

@@ -161,7 +161,7 @@ func (c *change) room() uint64 {
 		case slices.ContainsFunc(devices, func(d control.Device) bool { return d.Disk != nil && d.Disk.DiskSize != 0 }):
 			return 0
 		case len(t.newDisks) > 0:
-			room = min(room, t.newDisks[0].room())
+			room = min(room, t.newDisks[0].offer())
 		default:
 			room = min(room, p.Room)
 		}

@@ -267,7 +267,7 @@ func (p *plan) metaSteps(m *member) (steps []string) {
 	if bit := p.shapeAt(m.Disk.Size).BytesPerBit; m.MetaDisk == nil && bit > unit.BlockSize {
 		steps = append(steps, fmt.Sprintf("Their bitmap gets one bit for each %d KiB, so that the state fits.", bit>>10))
 	}
-	return steps
+	return append(steps, p.spec.sumsStep(m.node.Disk, p.sumsOf(m), p.shapeAt(m.Disk.Size)))
 }
 
 func (p *plan) stepsOf(m *member) (steps []string) {

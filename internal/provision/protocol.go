@@ -37,6 +37,7 @@ type request struct {
 	Config string     // stepConfigure: the text of the resource's file
 	Stamp  uint64     // stepStart: the device UUID of the meta data
 	Need   uint64     // stepStart: the bytes that the meta data have to leave for the volume
+	Sums   *sumsWish  `json:",omitempty"` // stepStart: nil for a disk without checksums
 
 	Start  *startRequest  `json:",omitempty"` // for the steps of a new start
 	Change *changeRequest `json:",omitempty"` // for the steps of apply and destroy

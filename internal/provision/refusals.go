@@ -87,11 +87,7 @@ func (p *plan) checkRoom(m *member) error {
 	if at < 0 {
 		return nil
 	}
-	keeper := p.members[at]
-	need := cmp.Or(keeper.Disk.ContentSize, keeper.Disk.Size)
-	if p.inUse(keeper) {
-		need = min(need, p.usable(keeper))
-	}
+	keeper, need := p.members[at], p.keptBytes()
 	if usable >= need {
 		return nil
 	}
@@ -107,6 +103,20 @@ func (p *plan) checkRoom(m *member) error {
 		return fmt.Errorf("the meta data would overwrite the end of the %s on %s: %d KiB are missing.\nMake the disk that much larger, or shrink the data to %d KiB, or %s",
 			m.Disk.Content, n.Disk, missing, usable>>10, external)
 	}
+}
+
+// keptBytes returns how much of its disk the data take that shall stay, or 0 if none shall.
+func (p *plan) keptBytes() uint64 {
+	at := slices.IndexFunc(p.members, func(o *member) bool { return o.node.Keep })
+	if at < 0 {
+		return 0
+	}
+	keeper := p.members[at]
+	need := cmp.Or(keeper.Disk.ContentSize, keeper.Disk.Size)
+	if p.inUse(keeper) {
+		need = min(need, p.usable(keeper))
+	}
+	return need
 }
 
 // checkSector refuses a disk whose sectors are too large for the data that shall stay. The volume gets the largest sector
@@ -164,7 +174,7 @@ func (p *plan) volumeSize() uint64 {
 	size := uint64(math.MaxUint64)
 	for _, m := range p.members {
 		if m.Disk != nil {
-			size = min(size, p.usable(m))
+			size = min(size, cmp.Or(p.sumsOf(m).roomBeside(p.shapeAt(m.Disk.Size)), p.usable(m)))
 		}
 	}
 	return size

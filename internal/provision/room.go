@@ -94,9 +94,12 @@ func (a *agent) makeRoom(q *startRequest) (notes []string, err error) {
 		if need == 0 {
 			continue
 		}
-		bytesPerBit, err := coarsen(v, need, true)
+		bytesPerBit, losesSums, err := coarsen(v, need, true)
 		if err != nil {
 			return nil, err
+		}
+		if losesSums {
+			notes = append(notes, fmt.Sprintf("%s on %s gives up its checksums until it has grown.", v.Disk, a.survey.Name))
 		}
 		if bytesPerBit != 0 {
 			tight[v.Disk] = need
@@ -111,7 +114,7 @@ func (a *agent) makeRoom(q *startRequest) (notes []string, err error) {
 			return nil, err
 		}
 		for disk, need := range tight {
-			_, failure := coarsen(volume{Disk: disk}, need, false)
+			_, _, failure := coarsen(volume{Disk: disk}, need, false)
 			err = errors.Join(err, failure)
 		}
 		if err = errors.Join(err, run(a.self, "up", a.job.Resource)); err == nil {
@@ -124,41 +127,69 @@ func (a *agent) makeRoom(q *startRequest) (notes []string, err error) {
 	if err := a.runSoon("primary"); err != nil {
 		return nil, err
 	}
-	return nil, a.runSoon("resize")
+	if err := a.runSoon("resize"); err != nil {
+		return nil, err
+	}
+	return nil, a.takeRoomOfSums(q.Needs)
+}
+
+// takeRoomOfSums grows the volumes that are still too small. A disk gives up its checksums only for a resize that names
+// a size. The second resize takes that limit away again.
+func (a *agent) takeRoomOfSums(needs map[int]uint64) error {
+	r, err := a.running()
+	if err != nil {
+		return err
+	}
+	for _, d := range r.Devices {
+		need := needs[int(d.Volume)]
+		if d.Stats.Size<<9 >= need || d.Disk == nil || d.Disk.DiskSize != 0 {
+			continue
+		}
+		name := fmt.Sprintf("%s/%d", a.job.Resource, d.Volume)
+		if err := a.retry("resize", name, fmt.Sprintf("--size=%ds", need>>9)); err != nil {
+			return err
+		}
+		if err := a.retry("resize", name); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // coarsen gives a disk the bitmap that leaves need bytes, and returns its bytes per bit. That is 0 if the disk has the room.
-func coarsen(v volume, need uint64, isTrial bool) (uint32, error) {
+// losesSums says that the disk has checksums, and that even this bitmap leaves no room for them.
+func coarsen(v volume, need uint64, isTrial bool) (bytesPerBit uint32, losesSums bool, _ error) {
 	mode := os.O_RDWR
 	if isTrial {
 		mode = os.O_RDONLY
 	}
 	dev, err := openDisk(v.Disk, mode, false)
 	if err != nil {
-		return 0, err
+		return 0, false, err
 	}
 	defer dev.Close()
 	tooSmall := fmt.Errorf("%s is too small even beside the smallest meta data. Make it larger", v.Disk)
 	switch {
 	case dev.size < need:
-		return 0, tooSmall
+		return 0, false, tooSmall
 	case v.MetaDisk != "":
-		return 0, nil
+		return 0, false, nil
 	case dev.busy && !isTrial:
-		return 0, errInUse(v.Disk)
+		return 0, false, errInUse(v.Disk)
 	}
 	f, err := mdfile.Open(mdfile.Place{Device: dev, Placement: md.Internal, Capacity: dev.size})
 	if err != nil {
-		return 0, fmt.Errorf("%s: %w. Run 'urbdadm resize' if the disk has grown", v.Disk, err)
+		return 0, false, fmt.Errorf("%s: %w. Run 'urbdadm resize' if the disk has grown", v.Disk, err)
 	}
 	shape := fitted(f.Super.Shape(md.Internal, dev.size), need)
+	losesSums = f.Super.Seal.IsDrawn() && (&sumsWish{Needs: need}).roomBeside(shape) == 0
 	switch {
 	case roomOf(shape) < need:
-		return 0, tooSmall
+		return 0, false, tooSmall
 	case shape.BytesPerBit == f.Super.BytesPerBit:
-		return 0, nil
+		return 0, losesSums, nil
 	case !isTrial:
 		_, err = f.Coarsen(shape.BytesPerBit)
 	}
-	return shape.BytesPerBit, err
+	return shape.BytesPerBit, losesSums, err
 }

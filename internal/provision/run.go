@@ -141,7 +141,7 @@ func (p *plan) carryOut(std Streams) error {
 	}{{stepConfigure, "is configured"}, {stepStart, "is up"}, {stepConnect, "is connected"}} {
 		for _, m := range p.members {
 			for i := 0; stage.step == stepStart && i < len(m.further); i++ {
-				if _, err := m.further[i].ask(p.further[i].request(stepMeta, m)); err != nil {
+				if _, err := m.further[i].ask(p.further[i].request(stepMeta, m.further[i])); err != nil {
 					return err
 				}
 			}
@@ -181,5 +181,5 @@ func (p *plan) carryOut(std Streams) error {
 }
 
 func (p *plan) request(s step, m *member) request {
-	return request{Step: s, Stamp: p.stamp(m.Name), Need: uint64(p.stored.Size)}
+	return request{Step: s, Stamp: p.stamp(m.Name), Need: uint64(p.stored.Size), Sums: p.sumsOf(m)}
 }

@@ -23,6 +23,8 @@ type Spec struct {
 
 	Options []config.Setting // For init. They win over its own, and over those of a backup.
 
+	DeclinesSums bool // New disks get no checksums.
+
 	Witness *WantedWitness // It is nil without --witness. apply then keeps the witness that there is.
 
 	Overwritten []string // For apply without Nodes: the hosts of the file whose new disks may hold data.

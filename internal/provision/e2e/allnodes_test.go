@@ -41,7 +41,7 @@ func TestHealthOfAllNodes(t *testing.T) {
 		t.Log(text)
 		return strings.Join(strings.Fields(text), " ")
 	}
-	expectText(t, finds(), "demo/0 alpha Primary UpToDate 32 MiB 2 of 2", "demo/0 beta Secondary UpToDate", "demo/0 gamma Secondary none")
+	expectText(t, finds(), "demo/0 alpha Primary UpToDate 31.9 MiB 2 of 2", "demo/0 beta Secondary UpToDate", "demo/0 gamma Secondary none")
 
 	const secret = "not-the-same"
 	beta.Run("urbdadm", "net-options", "--shared-secret="+secret, "demo:alpha")

@@ -47,7 +47,7 @@ func TestApply_Refusals(t *testing.T) {
 		n.Disk(0).Grow(40, 0)
 	}
 	w.startLoad(1)
-	expectText(t, w.apply(beta, threeNodes), "Grow the volume from 32 MiB to 40 MiB")
+	expectText(t, w.apply(beta, threeNodes), "Grow the volume from 31.9 MiB to 39.9 MiB")
 	w.refuses(alpha, "apply demo --yes alpha:/dev/sdc beta:/dev/sdb gamma:none delta:/dev/sdc", "alpha: /dev/sdc is too small", "delta: /dev/sdc holds data", "--overwrite delta")
 	w.refuses(alpha, "apply demo --yes "+threeNodes+" nowhere:none", "nowhere: ssh has failed")
 	w.refuses(alpha, "apply demo "+threeNodes+" delta:none", "was not confirmed")

@@ -114,7 +114,7 @@ var tasks = map[string]task{
 	"Grow a volume": {copies: 2,
 		before: func(r *reader) { r.node("alpha").Disk(0).Grow(48, 0xaa); r.node("beta").Disk(0).Grow(48, 0xbb) },
 		after: func(r *reader) {
-			expectText(r.t, r.on("alpha", "dumpe2fs -h /dev/drbd1 | tr -s ' '"), "Block count: 49108\n", "Block size: 1024\n")
+			expectText(r.t, r.on("alpha", "dumpe2fs -h /dev/drbd1 | tr -s ' '"), "Block count: 49052\n", "Block size: 1024\n")
 		}},
 	"Add a volume": {copies: 2, after: func(r *reader) { expectText(r.t, r.on("beta", "urbdadm dstate demo/1"), "UpToDate/UpToDate") }},
 	"Add bitmap slots": {copies: 2,

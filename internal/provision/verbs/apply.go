@@ -11,6 +11,8 @@ import (
 
 var yes = verb.Option{Name: "yes", Arg: getopt.None, Help: "Carry the plan out without asking."}
 
+var noChecksums = verb.Option{Name: "no-checksums", Arg: getopt.None, Help: "Give the new disks no checksums. By default each has them if it has the room, which is 0.1 % of it."}
+
 var applyVerb = verb.Verb{Name: "apply", Run: run(command.applyChange),
 	Usage:   "RESOURCE [HOST:{DISK|none} HOST:{DISK|none}...]",
 	Help:    "give a resource exactly these nodes and disks, or this node's file, through ssh, after showing the plan and asking",
@@ -20,6 +22,7 @@ var applyVerb = verb.Verb{Name: "apply", Run: run(command.applyChange),
 	Options: []verb.Option{
 		{Name: "overwrite", Arg: getopt.Required, Help: "Destroy the data on the new disk of this HOST."},
 		{Name: "meta-disk", Arg: getopt.Required, Help: "Give HOST:DEVICE to put the meta data of that node on a device of their own. A node keeps the meta disk that it has."},
+		noChecksums,
 		{Name: "address", Arg: getopt.Required, Help: "Give HOST:ADDRESS to have a new node replicate over that IP address, and not over the one from which it reaches the others."},
 		{Name: "port", Arg: getopt.Required, Help: "Use this TCP port on the new nodes. The default is the port of the other nodes."},
 		{Name: "witness", Arg: getopt.Required, Help: "Give two nodes the witness at this HOST[:PORT], also in the place of another one. Write 'calls' for one that they cannot dial, and 'none' to remove it. Without nodes, nothing else is changed."},
@@ -67,7 +70,7 @@ func (c command) changeSpec() (*provision.Spec, error) {
 	case c.Has("meta-disk") || c.Has("address") || c.Has("port"):
 		return nil, errors.New("without nodes, the file says which addresses and meta disks they have: write them there")
 	}
-	spec.Overwritten = c.All("overwrite")
+	spec.Overwritten, spec.DeclinesSums = c.All("overwrite"), c.Has("no-checksums")
 	return spec, nil
 }
 

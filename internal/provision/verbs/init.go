@@ -20,6 +20,7 @@ var initVerb = verb.Verb{Name: "init", Run: run(command.initResource),
 		{Name: "keep-data", Arg: getopt.Required, Help: "Keep the data on the disk of this HOST, and copy them over the other disks."},
 		{Name: "overwrite", Arg: getopt.Required, Help: "Destroy the data on the disk of this HOST. With --keep-data for the same HOST, destroy only those on its meta disk."},
 		{Name: "meta-disk", Arg: getopt.Required, Help: "Give HOST:DEVICE to put the meta data of that node on a device of their own, and not on the end of its disk."},
+		noChecksums,
 		{Name: "address", Arg: getopt.Required, Help: "Give HOST:ADDRESS to replicate over that IP address, and not over the one that ssh uses."},
 		{Name: "port", Arg: getopt.Required, Help: "Use this TCP port. The default is the first from 7789 on that is free on all nodes."},
 		{Name: "minor", Arg: getopt.Required, Help: "Use this N of /dev/drbdN. The default is the first from 1 on that is free on all nodes."},
@@ -110,6 +111,8 @@ func (c command) readNodeOptions(spec *provision.Spec) (err error) {
 			err = spec.Overwrite(p.Value)
 		case "meta-disk":
 			err = spec.SetMetaDisk(p.Value)
+		case "no-checksums":
+			spec.DeclinesSums = true
 		case "address":
 			err = spec.SetAddress(p.Value)
 		case "option":

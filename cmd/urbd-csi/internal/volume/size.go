@@ -1,6 +1,10 @@
 package volume
 
-import "github.com/urbd/urbd/replication/md"
+import (
+	"github.com/urbd/urbd/replication/md"
+	"github.com/urbd/urbd/replication/md/mdfile"
+	"github.com/urbd/urbd/replication/unit"
+)
 
 const (
 	// Grain divides every size. It is the least growth that apply notices.
@@ -17,17 +21,11 @@ func MinSize(fs string) int64 {
 	return map[string]int64{"": Grain, "ext4": 16 << 20, "xfs": 300 << 20}[fs]
 }
 
-// DiskSize returns the bytes of a disk that has room for exactly size bytes beside its meta data.
+// DiskSize returns the bytes of a disk that has room for exactly size bytes beside its meta data and its checksums.
 func DiskSize(size int64) int64 {
-	for disk := size; ; {
-		layout, err := md.DefaultShape(md.Internal, uint64(disk), slots).Layout()
-		if err != nil {
-			panic(err) // There is a layout for all sizes from Grain to MaxSize.
-		}
-		missing := size - int64(layout.MaxData.Bytes())
-		if missing <= 0 {
-			return disk
-		}
-		disk += missing
+	disk, err := mdfile.CapacityForSums(md.DefaultShape(md.Internal, uint64(size), slots), unit.SectorsOf(uint64(size)))
+	if err != nil {
+		panic(err) // There is a layout for all sizes from Grain to MaxSize.
 	}
+	return int64(disk)
 }
