@@ -101,7 +101,8 @@ func (s *strike) rot() {
 		for _, m := range s.disks {
 			nodes = append(nodes, m.Node)
 		}
-		planted := plantRot(s.r, nodes, func() int { return s.r.IntN(stripes)*blocksPerStripe + s.r.IntN(stripeBlocks) })
+		recent := s.ledger.lastAnswered(2 * mostRotten) // The next service begins by reading such blocks.
+		planted := plantRot(s.r, nodes, func() int { return oneOf(s.r, recent...).block })
 		s.note("blocks rot: %v", planted)
 		for range planted {
 			s.count(blocksRotted)
