@@ -122,6 +122,9 @@ func (s *saga) scrubWholeCluster() {
 	if all := s.inUse(); len(all) != 1 || !all[0].open() || len(disks) < 2 || !s.InSync() {
 		return
 	}
+	if s.inUse()[0].Core.Status().FailIO {
+		return // A forced demotion was refused, and the writes of mends fail like all others.
+	}
 	if s.Conf.Net.OnCongestion == replication.OCPullAhead {
 		return // The load would make the other disks Outdated.
 	}

@@ -73,7 +73,8 @@ func (w *World) rotSummedBlocks() {
 // proveSums follows a repair, after which p is the only Primary. A scrub has to mend all rot and leave each block with a
 // checksum. Then blocks rot anew, and each has to be mended from another disk without an application noticing it.
 func (w *World) proveSums(p *Node, repair func()) {
-	if p == nil || !p.open() || p.exposed != nil || slices.ContainsFunc(w.Nodes, func(n *Node) bool { return n != p && (n.Core.Primary() || n.rising()) }) {
+	isRival := func(n *Node) bool { return n != p && (n.Core.Primary() || n.rising()) }
+	if p == nil || !p.open() || p.exposed != nil || p.Core.Status().FailIO || slices.ContainsFunc(w.Nodes, isRival) {
 		return
 	}
 	for _, v := range p.vols {
