@@ -6,7 +6,6 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"strings"
 )
 
 // A tool is installed once per version into the user's cache directory, because go.mod lists only what the programs are
@@ -33,54 +32,14 @@ func lint(t *tally) error {
 	if err != nil {
 		return err
 	}
-	return eachModule(func(m goModule) error {
+	err = eachModule(func(m goModule) error {
 		var errs []error
 		for _, args := range m.passes() {
 			errs = append(errs, t.check("staticcheck", m.in(lowPriority(bin, args...))))
 		}
-		return errors.Join(append(errs, t.findDeadCode(m))...)
+		return errors.Join(errs...)
 	})
-}
-
-// findDeadCode fails on a function that no program reaches. For test code it is enough that a test reaches it.
-//
-// deadcode takes each exported method for live if its type may reach reflection, so it does not find all unused methods.
-func (t *tally) findDeadCode(m goModule) error {
-	bin, err := deadcode.install()
-	if err != nil {
-		return err
-	}
-	for _, withTests := range []bool{false, true} {
-		args, name := []string{"./..."}, "deadcode: no program reaches these; delete them, or move them into test code"
-		if withTests {
-			args, name = []string{"-test", "-tags", strings.Join(m.tags(), ","), "./..."}, "deadcode: no program and no test reaches these"
-		}
-		c := m.in(lowPriority(bin, args...))
-		c.Stderr = os.Stderr
-		out, err := c.Output()
-		if t.spent(c); err != nil {
-			t.fail("deadcode", err.Error())
-			return err
-		}
-		var dead []string
-		for line := range strings.Lines(string(out)) {
-			file, _, _ := strings.Cut(line, ":")
-			if withTests || !isTestCode(path.Join(m.dir, file)) {
-				dead = append(dead, line)
-			}
-		}
-		if len(dead) > 0 {
-			t.fail(name, strings.Join(dead, ""))
-		} else {
-			t.passed++
-		}
-	}
-	return nil
-}
-
-// isTestCode tells whether a file that is no test may serve tests alone: it is in a package named ...test, or in scripts.
-func isTestCode(file string) bool {
-	return strings.HasSuffix(path.Dir(file), "test") || strings.HasPrefix(file, "scripts/")
+	return errors.Join(err, t.findDeadCode())
 }
 
 // install returns the path of the tool's program.

@@ -37,12 +37,18 @@ func TestDeadCodeIsFound(t *testing.T) {
 			"lib/more.go", "package lib\n\nfunc Unused() {}\n",
 			"lib/more_test.go", "package lib\n\nfunc init() { Unused() }\n",
 		}},
+		{"one of two exports, of which another module uses the other", "func: Unused", []string{
+			"lib/more.go", "package lib\n\nfunc Borrowed() {}\n\nfunc Unused() {}\n",
+			"lib/more_test.go", "package lib\n\nfunc init() { Unused() }\n",
+			"nested/go.mod", "module nested\n\ngo 1.26\n\nrequire planted v0.0.0\n\nreplace planted => ../\n",
+			"nested/main.go", "package main\n\nimport \"planted/lib\"\n\nfunc main() { lib.Borrowed() }\n",
+		}},
 		{"a helper that no test uses", "no test reaches", []string{"lib/libtest/more.go", "package libtest\n\nfunc Unused() {}\n"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			plant(t, c.files...)
 			var got tally
-			if err := eachModule(got.findDeadCode); err != nil {
+			if err := got.findDeadCode(); err != nil {
 				t.Fatal(err)
 			}
 			if got.passed != 1 || got.failed != 1 || !strings.Contains(got.failures[0], c.want) {
