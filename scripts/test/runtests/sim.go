@@ -14,17 +14,17 @@ import (
 // all of them. One that corrects a defect, or makes lives different, puts the new sums here and names the reason in its
 // message; the flag -digests tells which lives differ.
 const (
-	livesDigest    = "cecb59c381db0304"
-	lives9Digest   = "063b87aa3cf2e310"
-	clusterDigest  = "245b6f68f84bbe5e"
-	aimedDigest    = "bb5d49f503b958d4"
-	v08Digest      = "40518379f1e05522"
-	sickDigest     = "433277bbfc0e8da6"
-	rotDigest      = "f57d205c8ab27e89"
-	kernelsDigest  = "8807722e639e4be5"
-	sumsDigest     = "4a992fa3cb5a09d2"
-	pairSumsDigest = "d422c98c8295dd30"
-	defaultsDigest = "6c64fe3b95e7aa42"
+	livesDigest    = "834265616feef6d7"
+	lives9Digest   = "72aa77ae5257e3c4"
+	clusterDigest  = "464b98781892f9c8"
+	aimedDigest    = "9a2dc436ee7b5af3"
+	v08Digest      = "6d8fb60866050240"
+	sickDigest     = "222b855d4a1a818e"
+	rotDigest      = "15be16d0f98c75a5"
+	kernelsDigest  = "6f77f021f7941067"
+	sumsDigest     = "11a217176a4cf5e3"
+	pairSumsDigest = "b12e9a292602a1f2"
+	defaultsDigest = "8fac43bd611f608f"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
