@@ -37,7 +37,7 @@ func TestDeadCodeIsFound(t *testing.T) {
 			"lib/more.go", "package lib\n\nfunc Unused() {}\n",
 			"lib/more_test.go", "package lib\n\nfunc init() { Unused() }\n",
 		}},
-		{"one of two exports, of which another module uses the other", "func: Unused", []string{
+		{"one of two exports, of which another module uses the other", "no program reaches", []string{
 			"lib/more.go", "package lib\n\nfunc Borrowed() {}\n\nfunc Unused() {}\n",
 			"lib/more_test.go", "package lib\n\nfunc init() { Unused() }\n",
 			"nested/go.mod", "module nested\n\ngo 1.26\n\nrequire planted v0.0.0\n\nreplace planted => ../\n",
