@@ -16,7 +16,7 @@ import (
 
 // StoredSum names to the shell the checksum that a disk stores for a block. A read of one block computes it from the data.
 // With MapOnly the shell reads no data, and gives the stored checksum in Event.Sum, or nothing if it knows none.
-const StoredSum = "stored checksum"
+const StoredSum = "stored-xxh3"
 
 // idOfOffer is the block id of a P_CSUM_RS_REQUEST whose digest is by StoredSum.
 const idOfOffer = wire.IDSyncer - 6

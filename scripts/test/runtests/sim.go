@@ -20,10 +20,10 @@ const (
 	aimedDigest    = "9a2dc436ee7b5af3"
 	v08Digest      = "6d8fb60866050240"
 	sickDigest     = "222b855d4a1a818e"
-	rotDigest      = "15be16d0f98c75a5"
+	rotDigest      = "8b145bb2153419f4"
 	kernelsDigest  = "6f77f021f7941067"
-	sumsDigest     = "11a217176a4cf5e3"
-	pairSumsDigest = "b12e9a292602a1f2"
+	sumsDigest     = "f3b9b97a556a4ee6"
+	pairSumsDigest = "ab7698190d83fd39"
 	defaultsDigest = "8fac43bd611f608f"
 )
 
