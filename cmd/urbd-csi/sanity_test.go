@@ -9,18 +9,21 @@ import (
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
 	"github.com/kubernetes-csi/csi-test/v5/pkg/sanity"
+	"github.com/onsi/ginkgo/v2"
+	"github.com/onsi/gomega"
 	"google.golang.org/grpc"
 )
 
 func TestSanity(t *testing.T) {
 	s := newSite(t, time.Hour)
 	config := sanity.NewTestConfig()
-	config.Address, config.ControllerAddress = "unix://"+s.socket("alpha"), "unix://"+s.socket("controller")
-	config.DialOptions = append(config.DialOptions, grpc.WithChainUnaryInterceptor(growXFS, s.repeatWhileUnavailable))
-	config.ControllerDialOptions = config.DialOptions
 	config.StagingPath, config.TargetPath = filepath.Join(s.dir, "staging"), filepath.Join(s.dir, "target")
 	config.TestVolumeSize, config.TestVolumeExpandSize, config.IdempotentCount = 16*mib, 304*mib, 2
-	sanity.Test(t, config)
+	// The suite gets its connections from us. When it dials, it waits in vain for one that is ready before its first look.
+	suite := sanity.GinkgoTest(&config)
+	suite.Conn, suite.ControllerConn = s.dial("alpha"), s.dial("controller", grpc.WithChainUnaryInterceptor(growXFS))
+	gomega.RegisterFailHandler(ginkgo.Fail)
+	ginkgo.RunSpecs(t, "csi-sanity")
 	s.awaitNothingLeft()
 }
 

@@ -150,10 +150,10 @@ func (s *site) startController(options controller.Options) {
 
 func (s *site) socket(name string) string { return filepath.Join(s.dir, name+".sock") }
 
-func (s *site) dial(name string) *grpc.ClientConn {
+func (s *site) dial(name string, more ...grpc.DialOption) *grpc.ClientConn {
 	soon := grpc.ConnectParams{Backoff: backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1, MaxDelay: time.Second}, MinConnectTimeout: patience}
-	conn := must(grpc.NewClient("unix://"+s.socket(name), grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithConnectParams(soon),
-		grpc.WithDefaultCallOptions(grpc.WaitForReady(true)), grpc.WithUnaryInterceptor(s.repeatWhileUnavailable)))
+	conn := must(grpc.NewClient("unix://"+s.socket(name), append(more, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithConnectParams(soon),
+		grpc.WithDefaultCallOptions(grpc.WaitForReady(true)), grpc.WithUnaryInterceptor(s.repeatWhileUnavailable))...))
 	s.t.Cleanup(func() { _ = conn.Close() })
 	return conn
 }
