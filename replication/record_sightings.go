@@ -16,8 +16,12 @@ import (
 
 // These times are in nanoseconds.
 const (
-	// tickInterval is the least time between two ticks. A tick counts up the node's vote and the tally of its disk.
+	// tickInterval is the time between two ticks. A tick counts up the node's vote and the tally of its disk.
 	tickInterval = 10e9
+
+	// tickGrid lets the busy volumes of a node tick together, so that they wake their peers once, and share the flush of
+	// the file system. A tick is early by less than this.
+	tickGrid = 1e9
 
 	// firstTickAfter is how long a tick follows its cause at least. That keeps it out of the way of a fail-over, and
 	// lets one tick cover a burst of writes.
@@ -133,7 +137,7 @@ func (d *Device) followTick() {
 // activity log, and those to the Secondary of a pair never do.
 func (d *Device) tick() {
 	k, now := &d.seen, d.c.now
-	k.tickAt, k.mayTickAt, k.mayStoreAt, k.hadWriter = 0, now+tickInterval, 0, false
+	k.tickAt, k.mayTickAt, k.mayStoreAt, k.hadWriter = 0, now-now%tickGrid+tickInterval, 0, false
 	if d.written != k.written {
 		k.written = d.written
 		k.ticks++

@@ -31,19 +31,12 @@ func (s *site) setCalls(addresses []string) {
 
 // callServers starts the calls that are due.
 func (s *site) callServers() {
-	var wanted []string
-	isUp := map[link.ID]bool{}
-	for _, r := range s.allResources() {
-		if seen := r.outlook.Load(); seen != nil {
-			wanted = append(wanted, seen.absent...)
-			for _, node := range seen.linked {
-				isUp[link.ID{Site: s.number, Resource: r.number, Node: node}] = true
-			}
-		}
-	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	wanted = append(wanted, s.given...)
+	wanted := slices.Clone(s.given)
+	for _, r := range s.resources {
+		wanted = append(wanted, r.outlook.Load().absent...)
+	}
 	slices.Sort(wanted)
 	maps.DeleteFunc(s.calls, func(address string, c *call) bool {
 		_, isWanted := slices.BinarySearch(wanted, address)
@@ -54,11 +47,19 @@ func (s *site) callServers() {
 		switch c := s.calls[address]; {
 		case c == nil: // The server gets a moment to dial by itself.
 			s.calls[address] = &call{pause: firstPause, due: now.Add(firstPause / 2)}
-		case !c.isBusy && now.After(c.due) && (c.linked == nil || !isUp[*c.linked]):
+		case !c.isBusy && now.After(c.due) && !s.hasLink(c.linked):
 			c.isBusy = true
 			s.w.tasks.Go(func() { s.call(address, c) })
 		}
 	}
+}
+
+// hasLink reports whether a link is up. id may be nil. The caller holds the site's lock.
+func (s *site) hasLink(id *link.ID) bool {
+	if id == nil || id.Site != s.number || s.resources[id.Resource] == nil {
+		return false
+	}
+	return slices.Contains(s.resources[id.Resource].outlook.Load().linked, id.Node)
 }
 
 func (s *site) call(address string, c *call) {

@@ -189,14 +189,17 @@ func Probe(ctx context.Context, file string) error {
 
 // whileLocked makes the directory of a vote, locks Load out, and calls change unless ctx has ended.
 func whileLocked(ctx context.Context, file string, change func() error) error {
-	dir := filepath.Dir(file)
-	if err := os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
-		return err
-	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return err
-	}
 	unlock, err := lock(file, unix.LOCK_SH) // Nodes that share the directory do not wait for each other's stores.
+	if err != nil {
+		dir := filepath.Dir(file)
+		if err := os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
+			return err
+		}
+		if err := os.MkdirAll(dir, 0o700); err != nil {
+			return err
+		}
+		unlock, err = lock(file, unix.LOCK_SH)
+	}
 	if err != nil {
 		return err
 	}
