@@ -16,15 +16,15 @@ import (
 const (
 	livesDigest    = "834265616feef6d7"
 	lives9Digest   = "72aa77ae5257e3c4"
-	clusterDigest  = "464b98781892f9c8"
-	aimedDigest    = "9a2dc436ee7b5af3"
-	v08Digest      = "6d8fb60866050240"
-	sickDigest     = "222b855d4a1a818e"
-	rotDigest      = "8b145bb2153419f4"
+	clusterDigest  = "0b5468362aebfad7"
+	aimedDigest    = "322bf531fb3537ad"
+	v08Digest      = "fe33ca8360472eee"
+	sickDigest     = "8716907f5d15030a"
+	rotDigest      = "ff3cf16f8c41e374"
 	kernelsDigest  = "6f77f021f7941067"
-	sumsDigest     = "f3b9b97a556a4ee6"
+	sumsDigest     = "edd0f0a533a3cd01"
 	pairSumsDigest = "ab7698190d83fd39"
-	defaultsDigest = "8fac43bd611f608f"
+	defaultsDigest = "3dacf33e528dcef1"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
