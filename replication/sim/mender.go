@@ -67,11 +67,14 @@ func sumOfLook(values []uint64) []byte {
 var errJobEnded = errors.New("the life has ended")
 
 // job is work of a daemon on the copies of a volume.
-type job struct{ isDone bool }
+type job struct {
+	life   int // That of its node.
+	isDone bool
+}
 
 // withCopies starts a job. It never goes on after its daemon has died.
 func (v *Volume) withCopies(work func(context.Context, mend.Volume)) *job {
-	n, life, j := v.n, v.n.life, &job{}
+	n, life, j := v.n, v.n.life, &job{life: v.n.life}
 	var next func() (struct{}, bool)
 	goOn := func() { // The daemon takes some time, in which applications may write.
 		n.w.after(n.w.rng.Between(0, 1e3<<n.w.rng.Intn(12)), func() {
@@ -161,6 +164,9 @@ func (v *Volume) scrub(r mend.Range, policy func(mend.Block) mend.Policy) *job {
 
 func onlyUnreadable(mend.Block) mend.Policy { return mend.Policy{} }
 
+// mostMends is how many bad sectors of a volume a node mends at once.
+const mostMends = 24
+
 // mendBadSectors has a Primary mend what the disk cannot read, now and again later, as the daemons do by their notes.
 func (v *Volume) mendBadSectors() {
 	n, life := v.n, v.n.life
@@ -184,9 +190,10 @@ func (v *Volume) mendBadSectors() {
 		if i := slices.IndexFunc(n.w.Nodes, func(o *Node) bool { return o.Core != nil && o.Core.Primary() }); i >= 0 {
 			by = n.w.Nodes[i].volume(v.num)
 		}
-		for _, s := range d.Unreadable[:min(len(d.Unreadable), 8)] {
+		by.mends = slices.DeleteFunc(by.mends, func(j *job) bool { return j.isDone || j.life != by.n.life })
+		for _, s := range d.Unreadable[:min(len(d.Unreadable), 8, mostMends-len(by.mends))] {
 			first, end := unit.Outward(s.From, s.End-s.From)
-			by.scrub(mend.Range{Offset: first.Sector().Bytes(), Bytes: uint32((end - first).Sector().Bytes())}, onlyUnreadable)
+			by.mends = append(by.mends, by.scrub(mend.Range{Offset: first.Sector().Bytes(), Bytes: uint32((end - first).Sector().Bytes())}, onlyUnreadable))
 		}
 		pause = min(2*pause, 30*Second)
 		n.w.after(pause, try)

@@ -160,7 +160,7 @@ func (s *storedSums) judge(r *guardedIO, result checksum.Result, data []uint64) 
 		case !hasWholeBlock(&r.Request, b):
 		case r.Kind == checksum.Write:
 			hasSum[b] = true
-		case r.Kind == checksum.Learn && !result.Lacks:
+		case (r.Kind == checksum.Learn || r.Kind == checksum.Examine) && !result.Lacks:
 			hasSum[b] = hasSum[b] || !areZero(data[b.Sector()-unit.SectorsOf(r.Off):][:unit.SectorsPerBit])
 		}
 	}

@@ -46,6 +46,7 @@ type Volume struct {
 	inflight    int
 	mendsInLife int                  // This is Node.life + 1 while the daemon has bad sectors mended, or 0.
 	mendLoops   int                  // How often the daemon has begun that. Only the last loop goes on.
+	mends       []*job               // The mends of bad sectors that this node has begun.
 	ios         []replication.DiskIO // These operations on the data area are in flight.
 	tags        [depth]tag
 	Limits      replication.QueueLimits
