@@ -55,7 +55,7 @@ type Check uint8
 const (
 	Unchecked Check = iota // The disk stores no checksums, or the look has not asked.
 	Lacks                  // A block that is not zero has no checksum. All others fit theirs.
-	Fits                   // Each block fits its checksum, or is zero and has none.
+	Fits                   // Each whole block fits its checksum, or is zero and has none.
 	Fails                  // A block does not fit its checksum. Such a copy also counts as unreadable.
 )
 

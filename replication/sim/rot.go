@@ -128,10 +128,8 @@ func (s *saga) scrubWholeCluster() {
 	if s.Conf.Net.OnCongestion == replication.OCPullAhead {
 		return // The load would make the other disks Outdated.
 	}
-	for _, v := range disks {
-		if d, _ := v.status(); d.BadPlaces > badblocks.Budget/2 { // Earlier troubles have failed reads at random.
-			return
-		}
+	if slices.ContainsFunc(disks, (*Volume).isWornOut) {
+		return
 	}
 	const blocks = 128
 	damaged := map[uint64]bool{}
@@ -162,6 +160,12 @@ func (s *saga) scrubWholeCluster() {
 	}
 	s.Cover["a whole cluster is scrubbed"]++
 	s.repair()
+}
+
+// isWornOut reports whether earlier troubles have failed so many reads that a few more may cost the disk.
+func (v *Volume) isWornOut() bool {
+	d, _ := v.status()
+	return d.BadPlaces > badblocks.Budget/2
 }
 
 // scrubOnce mends the first blocks of volume 0, and reports whether some have to be compared again.

@@ -155,7 +155,7 @@ func (v *Volume) readFreshRot(disks []*Volume) {
 	w, dice := v.n.w, v.n.w.sumDice
 	spared := disks[dice.Intn(len(disks))]
 	rotting := slices.DeleteFunc(slices.Clone(disks), func(o *Volume) bool { return o == spared || o.sums == nil })
-	if len(rotting) == 0 {
+	if len(rotting) == 0 || slices.ContainsFunc(rotting, (*Volume).isWornOut) {
 		return
 	}
 	block, ok := rotting[0].disk.someSummedBlock(dice)

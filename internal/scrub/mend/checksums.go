@@ -29,13 +29,14 @@ func (b Block) Rotten() []uint8 {
 	return b.nodes(func(c look.Copy) bool { return c.Check == look.Fails })
 }
 
-// vouched returns a copy that fits a checksum, if no differing copy does. Zeroes pass without a checksum, so they do not count.
+// vouched returns a copy that fits a checksum, if no differing copy does. Zeroes pass without a checksum, and a part
+// of a block passes unchecked if another part is unreadable. So neither counts.
 //
 // A checksum proves that a copy is as it was written, and not that it has the last write. So such a copy wins only in a repair.
 func (b Block) vouched() (look.Copy, bool) {
 	zeroes := sha256.Sum256(make([]byte, b.Bytes))
 	fitting := slices.DeleteFunc(slices.Clone(b.Copies), func(c look.Copy) bool { return c.Check != look.Fits || c.Sum == zeroes })
-	if len(fitting) == 0 || (Block{Copies: fitting}).Differs() {
+	if b.Bytes < unit.BlockSize || len(fitting) == 0 || (Block{Copies: fitting}).Differs() {
 		return look.Copy{}, false
 	}
 	return fitting[0], true

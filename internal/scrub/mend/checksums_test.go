@@ -192,6 +192,24 @@ func TestWhatChecksumsDecide(t *testing.T) {
 	}
 }
 
+// Both disks have a bad sector in a block. The one with checksums cannot check the other sectors, of which one has rotted.
+func TestAnUncheckedSectorOutvotesNobody(t *testing.T) {
+	c := newSummed(false, true)
+	c.learn(t, 2)
+	const rotten = someBlock + 512
+	c.bad[0], c.bad[1], c.data[1][rotten] = []int{someBlock + 1024}, []int{someBlock + 1024}, 1
+	blocks := c.learn(t, 0).Blocks
+	if !slices.ContainsFunc(blocks, Block.Differs) {
+		t.Fatalf("the difference is not among %+v", blocks)
+	}
+	for _, b := range blocks {
+		outcome, err := Volume(c.look).Mend(t.Context(), b, Policy{Repair: true, Save: func(Change) error { return nil }})
+		if outcome != Left || err != nil || c.data[0][rotten] != 7 {
+			t.Fatalf("at %d: outcome %v, %v, and the good copy has %d", b.Offset, outcome, err, c.data[0][rotten])
+		}
+	}
+}
+
 func TestARottenCopyStaysUnlessItIsSaved(t *testing.T) {
 	c, full := newSummed(true, true), errors.New("full")
 	c.learn(t, 2)
