@@ -49,18 +49,34 @@ func slowOutside(ctx context.Context, o options) error {
 			return err
 		}
 	}
-	if err := runGuest(ctx, o, vm.Config{CPUs: 1, Accel: "icount-warp", Result: work}); err != nil {
-		return err
-	}
-	text, err := os.ReadFile(filepath.Join(work, cellsFile))
+	wanted := o.slow()
+	played, err := cellsOfGuest(ctx, o, wanted.Part(false), "icount-warp", work)
 	if err != nil {
 		return err
 	}
-	var cells slow.Cells
-	if err := json.Unmarshal(text, &cells); err != nil {
+	// These rows run programs from the host's files. A clock that skips the waits would leap to the next timer for each.
+	scaled, err := cellsOfGuest(ctx, o, wanted.Part(true), "icount", work)
+	if err != nil {
 		return err
 	}
+	cells := append(played, scaled...)
 	return writeSlow(o.out, "slow", cells.Markdown(), cells)
+}
+
+// cellsOfGuest measures the cells that match run, or none for "".
+func cellsOfGuest(ctx context.Context, o options, run, accel, work string) (cells slow.Cells, err error) {
+	if o.run = run; run == "" {
+		return nil, nil
+	}
+	if err := runGuest(ctx, o, vm.Config{CPUs: 1, Accel: accel, Result: work}); err != nil {
+		return nil, err
+	}
+	text, err := os.ReadFile(filepath.Join(work, cellsFile))
+	if err != nil {
+		return nil, err
+	}
+	err = json.Unmarshal(text, &cells)
+	return cells, err
 }
 
 // slowInside is the guest's part.

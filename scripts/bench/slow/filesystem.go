@@ -36,8 +36,20 @@ func (p *player) fstrim(measured func(func() (float64, error)) error) error {
 	return p.timeScript(measured, "mkdir mnt; "+makeExt4+"; "+mount, "fstrim mnt; umount mnt")
 }
 
-// timeScript runs two scripts in a new folder, and measures the second as one op.
+// timeScript runs two scripts, and measures the second as one op. A rehearsal first loads their programs and modules.
 func (p *player) timeScript(measured func(func() (float64, error)) error, before, script string) error {
+	unmeasured := func(op func() (float64, error)) error {
+		_, err := op()
+		return err
+	}
+	if err := p.runScripts(unmeasured, before, script); err != nil {
+		return err
+	}
+	return p.runScripts(measured, before, script)
+}
+
+// runScripts runs them in a new folder.
+func (p *player) runScripts(measured func(func() (float64, error)) error, before, script string) error {
 	dir, err := os.MkdirTemp("", "urbd-ext4-")
 	if err != nil {
 		return err

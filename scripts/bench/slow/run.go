@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -63,6 +64,22 @@ func (o *Options) WantsAny() bool { return o.wantsRows(func(row) bool { return t
 // NeedsDatabase reports whether pgbench is measured.
 func (o *Options) NeedsDatabase() bool {
 	return o.wantsRows(func(r row) bool { return r.name == "pgbench" })
+}
+
+// Part returns a regexp for those of the wanted cells that scale, or for the others. It is "" if there are none.
+func (o *Options) Part(scales bool) string {
+	var names []string
+	for _, r := range rows {
+		for _, c := range columns {
+			if r.scales == scales && o.wants(c, r) {
+				names = append(names, c.Name+"/"+r.name)
+			}
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return "slow/(" + strings.Join(names, "|") + ")$"
 }
 
 type run struct {
