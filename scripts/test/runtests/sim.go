@@ -22,8 +22,8 @@ const (
 	sickDigest     = "8716907f5d15030a"
 	rotDigest      = "ff3cf16f8c41e374"
 	kernelsDigest  = "6f77f021f7941067"
-	sumsDigest     = "edd0f0a533a3cd01"
-	pairSumsDigest = "ab7698190d83fd39"
+	sumsDigest     = "9c997a36ef41b5ab"
+	pairSumsDigest = "7986a75a7324da8b"
 	defaultsDigest = "3dacf33e528dcef1"
 )
 
