@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/internal/ondisk/signature"
+	"github.com/urbd/urbd/replication/disk"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/md/mdfile"
 	"github.com/urbd/urbd/replication/unit"
@@ -51,6 +52,9 @@ func openDisk(path string, mode int, mayBeFile bool) (*blockDevice, error) {
 	}
 	if err == nil { // The daemon writes past the page cache.
 		err = unix.Fadvise(int(d.Fd()), 0, 0, unix.FADV_DONTNEED)
+	}
+	if err == nil { // Reading ahead would multiply the samples, and make the holes of a file look like data.
+		err = unix.Fadvise(int(d.Fd()), 0, 0, unix.FADV_RANDOM)
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%s: %w", path, err), d.Close())
@@ -129,6 +133,9 @@ func looksBlank(dev io.ReaderAt, from, to uint64) (bool, error) {
 	}
 	buf, zero := make([]byte, edge), make([]byte, edge)
 	for _, s := range spans {
+		if isHole(dev, s.at, s.length) {
+			continue
+		}
 		if _, err := dev.ReadAt(buf[:s.length], int64(s.at)); err != nil {
 			return false, fmt.Errorf("reading at byte %d: %w", s.at, err)
 		}
@@ -137,6 +144,16 @@ func looksBlank(dev io.ReaderAt, from, to uint64) (bool, error) {
 		}
 	}
 	return true, nil
+}
+
+// isHole reports whether a file system says that a range has never been written. A block device says nothing.
+func isHole(dev io.ReaderAt, at, length uint64) bool {
+	d, isOpened := dev.(*blockDevice)
+	if !isOpened {
+		return false
+	}
+	data, err := disk.Seek(int(d.Fd()), int64(at), unix.SEEK_DATA)
+	return err == io.EOF || err == nil && uint64(data) >= at+length
 }
 
 // createMeta writes fresh meta data, with checksums unless sums is nil. The stamp is in their superblock, which is written last.

@@ -97,7 +97,7 @@ var rules = []rule{
 	{dir: "internal/health/allnodes", allow: toolParts},
 	{dir: "internal/health/machine", allow: []string{"ublk/uring", mountinfo, unix}},
 	{dir: "internal/health/verbs", allow: append([]string{"control/config/nbdconf", "transport/ktls", "ublk"}, toolParts...)},
-	{dir: "internal/provision", allow: toolParts},
+	{dir: "internal/provision", allow: append([]string{"replication/disk"}, toolParts...)},
 	{dir: "internal/provision/reshape", allow: []string{"replication/forecast"}, pure: true},
 	{dir: "internal/scrub", allow: []string{"control", "internal/health/logbook", "internal/scrub/...", "replication/checksum", "replication/look", "replication/unit", zerolog}},
 	{dir: "internal/scrub/mend", allow: []string{"golang.org/x/sync/semaphore", "replication/look", "replication/unit"}},
