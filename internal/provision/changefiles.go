@@ -123,7 +123,6 @@ func (a *agent) removeResource() error {
 
 // removeNotes removes the last sizes of a host's disks, and what handlers know of the configuration. h may be nil.
 func removeNotes(resource string, h *host) error {
-	lasthandlers.Remove(folders.Run, resource)
 	paths := []string{filepath.Join(folders.Run, "drbd-resource-"+resource+".conf")}
 	for _, v := range cmp.Or(h, &host{}).Volumes {
 		paths = append(paths, lastknown.File(folders.VarLib, v.Minor), filepath.Join(folders.Run, fmt.Sprintf("drbd-minor-%d.conf", v.Minor)))
@@ -133,6 +132,7 @@ func removeNotes(resource string, h *host) error {
 			return err
 		}
 	}
+	lasthandlers.Remove(folders.Run, resource) // A handler that still runs and writes it later finds the link gone.
 	return nil
 }
 

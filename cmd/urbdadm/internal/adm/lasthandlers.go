@@ -76,6 +76,9 @@ func (a *app) runHandler(cmd *command) int {
 	}
 	if !a.opts.dryRun {
 		a.rememberHandlers([]target{t})
+		if a.registered() == "" { // The resource was destroyed since the daemon's call, and nobody else would remove the note.
+			lasthandlers.Remove(runDir, t.res.Name)
+		}
 	}
 	return a.runCommand(cmd)
 }
