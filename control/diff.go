@@ -1,6 +1,10 @@
 package control
 
-import "github.com/urbd/urbd/control/genl"
+import (
+	"slices"
+
+	"github.com/urbd/urbd/control/genl"
+)
 
 // Diff returns the batch of events that leads from one snapshot to the next: what
 // was created from the outside in, what changed, what was destroyed from the
@@ -62,8 +66,8 @@ func changed(from, to *Resource) []Event {
 		}
 		out = append(out, e)
 	}
-	for i := len(before) - 1; i >= 0; i-- {
-		if e := before[i]; find(after, e) == nil {
+	for _, e := range slices.Backward(before) {
+		if find(after, e) == nil {
 			e.Type = genl.NotifyDestroy
 			out = append(out, e)
 		}

@@ -34,7 +34,7 @@ func (n *Connection) connect84() {
 // onUUIDs handles the generations that the peer announces. Mirrors receive_uuids.
 func (c *Core) onUUIDs(n *Connection, p *PeerDevice, ev *Event) error {
 	q := ev.Packet.UUIDs
-	p.hear(uuid.Announced{Gen: uuid.Gen{Current: q.Current, Bitmap: q.Bitmap, History: q.History},
+	p.hear(uuid.Announced{Current: q.Current, Bitmap: q.Bitmap, History: q.History,
 		DirtyBits: q.DirtyBits, Flags: uuid.Flags(q.Flags) & uuid.FlagsWire84})
 	return nil
 }

@@ -47,7 +47,7 @@ func TestShownLimits(t *testing.T) {
 			d := &Device{c: core, limits: c.own, disk: c.disk}
 			if c.conn != nil {
 				core.conns[0], core.nconn = c.conn, 1
-				d.peers[0] = &PeerDevice{conn: c.conn, dev: d, peerLim: c.peer, onConnection: onConnection{peerMax: c.peer.MaxBIO}}
+				d.peers[0] = &PeerDevice{conn: c.conn, dev: d, peerLim: c.peer, peerMax: c.peer.MaxBIO}
 			}
 			l := d.shownLimits()
 			if l.MaxDiscard != c.discard || l.Discard != (c.discard > 0) || l.MaxZeroes != c.zeroes || l.DiscardGranularity != c.gran {

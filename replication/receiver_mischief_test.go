@@ -250,7 +250,7 @@ func (m *mischief) dump() string {
 // TestMischief: whatever the peer says, the core does not panic, answers
 // each request once, and rests.
 func TestMischief(t *testing.T) {
-	for seed := uint64(0); seed < 200; seed++ {
+	for seed := range uint64(200) {
 		if !t.Run(fmt.Sprint(seed), func(t *testing.T) { runMischief(t, seed) }) {
 			return
 		}

@@ -239,8 +239,8 @@ func (s *storedSightings) decode(b []byte) error {
 	}
 	be, own := binary.BigEndian, counterIn(b)
 	s.counters.Own = record.OwnCounter{Identity: own.Identity,
-		Counts: record.Counts{Latest: own.Count, LeapFrom: be.Uint64(b[12:]), LeapTo: be.Uint64(b[20:])},
-		Kept:   record.Term(be.Uint64(b[28:])), Has: record.Position{Term: record.Term(be.Uint64(b[36:])), Number: be.Uint32(b[44:])}}
+		Latest: own.Count, LeapFrom: be.Uint64(b[12:]), LeapTo: be.Uint64(b[20:]),
+		Kept: record.Term(be.Uint64(b[28:])), Has: record.Position{Term: record.Term(be.Uint64(b[36:])), Number: be.Uint32(b[44:])}}
 	for b = b[ownCounterSize:]; len(b) > 0; b = b[sightingEntrySize:] {
 		node := int(b[0])
 		if node >= len(s.disks) {

@@ -332,7 +332,7 @@ func (p *PeerDevice) inVolume(sector unit.Sector, bytes, limit uint32) error {
 		return err
 	}
 	d.dropped.Is = false
-	d.commitSize(&twopc.Out{Message: twopc.Message{Size: uint64(p.peerHad), Change: twopc.Change{Resize: resize}}})
+	d.commitSize(&twopc.Out{Size: uint64(p.peerHad), Change: twopc.Change{Resize: resize}})
 	return d.inDevice(sector, bytes, limit)
 }
 
@@ -345,7 +345,7 @@ func (d *Device) followClientSize() {
 	}
 	for p := range d.members() {
 		if s := &p.exchange().heard; p.conn.sendsStandings() && p.leads() && s.Disk == state.Diskless && s.Size > d.size && s.Size <= d.offer() {
-			d.commitSize(&twopc.Out{Message: twopc.Message{Size: uint64(s.Size), Change: twopc.Change{Resize: d.dropped}}})
+			d.commitSize(&twopc.Out{Size: uint64(s.Size), Change: twopc.Change{Resize: d.dropped}})
 			d.dropped.Is = false
 			return
 		}

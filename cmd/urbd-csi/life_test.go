@@ -115,6 +115,26 @@ func (c *claim) stats(n *siteNode) *csi.NodeGetVolumeStatsResponse {
 	return must(n.NodeGetVolumeStats(c.t.Context(), &csi.NodeGetVolumeStatsRequest{VolumeId: c.id, VolumePath: c.target()}))
 }
 
+// expectDegraded asks the node of the pod and the controller.
+func (c *claim) expectDegraded(n *siteNode) {
+	c.t.Helper()
+	ctx := c.t.Context()
+	answers := []*csi.VolumeHealth{
+		must(n.NodeGetVolumeHealth(ctx, &csi.NodeGetVolumeHealthRequest{VolumeId: c.id, VolumePublishPath: c.target()})).VolumeHealth,
+		must(c.ControllerGetVolumeHealth(ctx, &csi.ControllerGetVolumeHealthRequest{VolumeId: c.id})).VolumeHealth,
+	}
+	for _, listed := range must(c.ControllerListVolumeHealth(ctx, &csi.ControllerListVolumeHealthRequest{})).Entries {
+		if listed.VolumeId == c.id {
+			answers = append(answers, listed)
+		}
+	}
+	for _, h := range answers {
+		if len(answers) != 3 || len(h.HealthStatuses) != 1 || h.HealthStatuses[0].Status != csi.VolumeHealthErrorType_DEGRADED {
+			c.t.Fatalf("the node, the controller and its list say %v, want that each calls the volume degraded", answers)
+		}
+	}
+}
+
 func (c *claim) grow(size int64) {
 	c.t.Helper()
 	_, err := c.ControllerExpandVolume(c.t.Context(), &csi.ControllerExpandVolumeRequest{VolumeId: c.id, CapacityRange: &csi.CapacityRange{RequiredBytes: size}})
@@ -232,6 +252,16 @@ func TestTheLifeOfVolumes(t *testing.T) {
 	}
 	raw.endPod(gamma)
 
+	t.Log("A volume for one pod at a time is refused to a second one.")
+	for _, c := range []*claim{files, raw} {
+		c.use.AccessMode.Mode = csi.VolumeCapability_AccessMode_SINGLE_NODE_SINGLE_WRITER
+		c.startPod(alpha)
+		c.startPod(alpha)
+		_, err := alpha.NodePublishVolume(t.Context(), &csi.NodePublishVolumeRequest{VolumeId: c.id, StagingTargetPath: c.staging(), TargetPath: c.target() + "2", VolumeCapability: c.use})
+		expectCode(t, err, codes.FailedPrecondition)
+		c.endPod(alpha)
+	}
+
 	t.Log("A raw volume is not formatted for a mount, although it has no file system.")
 	mounted := *raw
 	mounted.use = files.use
@@ -289,9 +319,7 @@ func TestLongFailOverAndRebuilding(t *testing.T) {
 	c.expect(beta, "first")
 	c.write(beta, "second")
 	t.Logf("The next write came %v after the cut.", time.Since(began))
-	if !c.stats(beta).VolumeCondition.Abnormal {
-		t.Fatal("the volume's condition is normal")
-	}
+	c.expectDegraded(beta)
 	late := alpha.Start("late", "sh", "-c", "printf late | dd of="+c.file()+" conv=fsync,notrunc")
 
 	t.Log("Its copy is rebuilt on the tie-breaker. When it is back, its write fails, and it is cleaned and joins.")

@@ -238,8 +238,7 @@ func (c *call) convert(old *mdfile.File) (err error) {
 	} else {
 		old.Super, err = old.Super.ToV08(c.opt.force)
 	}
-	var loss *md.LossError
-	if errors.As(err, &loss) {
+	if _, ok := errors.AsType[*md.LossError](err); ok {
 		return fail(exitFailed, refusal.Because("%v\nName the peer with --node-id, or use --force to accept that.\nConversion failed.", err).
 			Then("Nothing was changed. Repeat the command with one of these options."))
 	}

@@ -70,8 +70,7 @@ func (d *device) open(name string, flags int) (err error) {
 }
 
 func openError(name string, err error) error {
-	var path *fs.PathError
-	if errors.As(err, &path) {
+	if path, ok := errors.AsType[*fs.PathError](err); ok {
 		err = path.Err
 	}
 	return &deviceError{name, err}

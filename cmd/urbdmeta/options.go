@@ -204,7 +204,7 @@ func nodeMask(text string) (mask uint64, err error) {
 	if hex, is := strings.CutPrefix(text, "0x"); is {
 		return strconv.ParseUint(hex, 16, 32)
 	}
-	for _, id := range strings.Split(text, ",") {
+	for id := range strings.SplitSeq(text, ",") {
 		n, err := strconv.ParseUint(id, 10, 8)
 		if err != nil || n > 31 {
 			return 0, fmt.Errorf("'%s' is no node id from 0 to 31", id)

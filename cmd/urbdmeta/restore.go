@@ -28,8 +28,7 @@ func (c *call) parseDump() (*mdfile.Image, error) {
 		in = io.Reader(f)
 	}
 	img, err := mdfile.Parse(textfile.NewReader(in))
-	var bad *mdfile.ParseError
-	if errors.As(err, &bad) {
+	if _, ok := errors.AsType[*mdfile.ParseError](err); ok {
 		return nil, fail(exitBadInput, refusal.Because("%v", err).
 			Then("Correct that line, or give the text as dump-md has printed it."))
 	}

@@ -50,8 +50,7 @@ func (c *call) repairMD() error {
 
 func (c *call) wipeMD() error {
 	f, err := mdfile.OpenIgnoringUnknown(c.place())
-	var bad *md.Error
-	if errors.As(err, &bad) {
+	if _, ok := errors.AsType[*md.Error](err); ok {
 		fmt.Fprintln(c.stderr, "There appears to be no drbd meta data to wipe out?")
 		return nil
 	}

@@ -135,8 +135,7 @@ func (t *tool) noDaemon(c *call, err error) int {
 
 // fail prints an error of the transport and returns the exit code for it.
 func (t *tool) fail(err error) int {
-	var e *netlink.Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*netlink.Error](err); ok {
 		fmt.Fprintf(t.err, "received netlink error reply: %v\n", e)
 	} else {
 		fmt.Fprintf(t.err, "%s: %v\n", t.name, err)

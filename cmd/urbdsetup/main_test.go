@@ -76,7 +76,7 @@ func sample() control.Resource {
 			PeerNodeID: 1, Net: net,
 			Info:  genl.ConnectionInfo{State: genl.Connected, Role: genl.RolePrimary},
 			Stats: genl.ConnectionStatistics{APInFlight: 10, RSInFlight: 20},
-			Paths: []control.PathState{{Path: control.Path{MyAddr: addr("1.2.3.4:7789"), PeerAddr: addr("5.6.7.8:7790")}, Established: true}},
+			Paths: []control.PathState{{MyAddr: addr("1.2.3.4:7789"), PeerAddr: addr("5.6.7.8:7790"), Established: true}},
 			PeerDevices: []control.PeerDevice{{
 				Volume: 0, Minor: 1000, Conf: control.NewPeerDeviceConf(),
 				Info: genl.PeerDeviceInfo{ReplState: genl.SyncSource, DiskState: genl.Inconsistent},

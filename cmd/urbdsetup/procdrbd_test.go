@@ -37,7 +37,7 @@ func TestProcDRBD(t *testing.T) {
 	if m := regexp.MustCompile(`(?m)^\s?(\d+):.* cs:(\w+)`).FindAllStringSubmatch(text, -1); len(m) != 3 {
 		t.Errorf("check_drbd finds %q", m)
 	}
-	for _, word := range strings.Fields(text) {
+	for word := range strings.FieldsSeq(text) {
 		key, value, pair := strings.Cut(word, ":")
 		if (key == "ro" || key == "ds") && pair && !strings.Contains(value, "/") {
 			t.Errorf("node_exporter would fail on %q", word)

@@ -139,8 +139,7 @@ func noteSize(dir string, minor int, path string, placement md.Placement) error 
 	note := lastknown.Note{Size: uint64(size), Device: path}
 	if placement == md.Internal || placement == md.FlexInternal {
 		f, err := mdfile.Open(mdfile.Place{Device: disk, Placement: placement, Capacity: note.Size})
-		var absent *md.Error
-		if errors.As(err, &absent) {
+		if _, ok := errors.AsType[*md.Error](err); ok {
 			return nil
 		}
 		if err != nil {

@@ -48,7 +48,7 @@ func wait(t *tool, c *call, reached func(genl.Repl) bool) int {
 	}
 	after, given := c.given["wait-after-sb"]
 	w := &waiter{
-		stream: stream{client: t.client, filter: c.id.ResourceName}, t: t, c: c, reached: reached, limits: limits,
+		client: t.client, filter: c.id.ResourceName, t: t, c: c, reached: reached, limits: limits,
 		afterSB: given && after != "no", started: time.Now(),
 		kinds: map[genl.CfgContext]uint32{}, mentioned: map[genl.CfgContext]bool{}, live: terminal.NewLine(t.err),
 		toldOfSmallDisk: map[uint32]bool{}, told: map[string]bool{},

@@ -187,7 +187,7 @@ func (t *Tree) addPath(m *genl.Message, id genl.CfgContext) error {
 	}
 	var info genl.PathInfo
 	err := Get(m, &info)
-	p := control.PathState{Path: control.Path{MyAddr: id.MyAddr, PeerAddr: id.PeerAddr}, Established: info.Established}
+	p := control.PathState{MyAddr: id.MyAddr, PeerAddr: id.PeerAddr, Established: info.Established}
 	c.Paths = append(c.Paths, p)
 	return err
 }

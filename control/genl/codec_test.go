@@ -84,8 +84,8 @@ func reparse(t fataler, m *Message) *Message {
 }
 
 func fill(t *rapid.T, v reflect.Value) {
-	for i := range v.NumField() {
-		fillField(t, v.Field(i))
+	for _, field := range v.Fields() {
+		fillField(t, field)
 	}
 }
 

@@ -207,8 +207,7 @@ func (s *Server) answerDump(ctx context.Context, f frame, from Peer, m *genl.Mes
 }
 
 func toError(err error) *Error {
-	var e *Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*Error](err); ok {
 		return e
 	}
 	return errorf(unix.EINVAL, "%v", err)

@@ -167,8 +167,7 @@ func openFailed(err error) control.Result {
 	}
 	var bad *md.Error
 	pick := func(data, meta genl.RetCode) genl.RetCode {
-		var m *bind.MetaError
-		if errors.As(err, &m) {
+		if _, ok := errors.AsType[*bind.MetaError](err); ok {
 			return meta
 		}
 		return data
@@ -293,9 +292,8 @@ func (r *resource) releaseBacking(ctx context.Context, e *engine.Engine, v *volu
 	// The path is read first, because b belongs to the goroutine from here on.
 	detached, path := make(chan struct{}), b.Data.Path()
 	go func() { // This ends with the engine at the latest. The kernel then finishes the engine's I/O.
-		var hangs *engine.Hanging
 		err := e.DetachDisk(context.Background(), uint16(v.number))
-		if errors.As(err, &hangs) {
+		if hangs, ok := errors.AsType[*engine.Hanging](err); ok {
 			r.closeHungBacking(e, v, b, hangs, detached)
 			return
 		}

@@ -42,12 +42,10 @@ func (r *resource) awaitsThrownOutClients(v *volume) bool {
 // cutThrownOutClients ends the socket connections that clients have kept after a forced demotion. It is for
 // commands that do not wait until those clients close their sockets. The caller has the turn.
 func (r *resource) cutThrownOutClients(ctx context.Context) {
-	for _, v := range r.volumeList() {
-		if r.awaitsThrownOutClients(v) {
-			r.keepSocketClients(false)
-			_ = r.reconcileDevices(ctx) // An error is logged, and the work is tried again.
-			return
-		}
+	if slices.ContainsFunc(r.volumeList(), r.awaitsThrownOutClients) {
+		r.keepSocketClients(false)
+		_ = r.reconcileDevices(ctx) // An error is logged, and the work is tried again.
+		return
 	}
 }
 

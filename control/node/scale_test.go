@@ -36,8 +36,8 @@ func resident(t testing.TB) uint64 {
 	}
 	var kib uint64
 	for line := range strings.Lines(string(text)) {
-		if strings.HasPrefix(line, "VmRSS:") {
-			fmt.Sscan(strings.TrimPrefix(line, "VmRSS:"), &kib)
+		if after, ok := strings.CutPrefix(line, "VmRSS:"); ok {
+			fmt.Sscan(after, &kib)
 		}
 	}
 	return kib << 10

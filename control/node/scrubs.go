@@ -87,7 +87,7 @@ func (r *resource) saveOverwritten(self uint8, vol uint16, changes []engine.Over
 	}
 	var blocks []scrubbed.Block
 	for _, c := range changes {
-		blocks = append(blocks, scrubbed.Block{Volume: uint32(vol), Change: mend.Change{Offset: c.Offset, Winner: c.New, Losers: map[uint8][]byte{self: c.Old}}})
+		blocks = append(blocks, scrubbed.Block{Volume: uint32(vol), Offset: c.Offset, Winner: c.New, Losers: map[uint8][]byte{self: c.Old}})
 	}
 	r.rescued.Save(blocks)
 }

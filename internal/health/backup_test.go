@@ -29,7 +29,7 @@ func TestBackupIsJudged(t *testing.T) {
 		"broken file":   {func(b *farcopy.Backup) { *b = farcopy.Backup{Unreadable: errors.New("bad JSON")} }, []Kind{BackupFails}, "bad JSON"},
 		"error and old": {func(b *farcopy.Backup) { b.Status.Error, b.Status.Newest = "full", now.Add(-time.Hour) }, []Kind{BackupFails, BackupOld}, "full."},
 	} {
-		b := &farcopy.Backup{Schedule: farcopy.Schedule{Folder: "far:/b", Seconds: 30}, IsAtWork: true,
+		b := &farcopy.Backup{Folder: "far:/b", Seconds: 30, IsAtWork: true,
 			Status: farcopy.Status{Since: now.Add(-48 * time.Hour), Newest: now.Add(-20 * time.Second), Sender: "beta"}}
 		c.change(b)
 		s := newScene(3)

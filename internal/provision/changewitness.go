@@ -330,7 +330,7 @@ func witnessVote(p *participant) reshape.Witness {
 // partFromWitness is the agent's side of stepPart. In an orderly disconnect a Primary first learns to do without that vote.
 func (a *agent) partFromWitness() error {
 	r, err := a.state()
-	k := (&participant{inspection: inspection{State: r}}).witnessLink()
+	k := (&participant{State: r}).witnessLink()
 	if err != nil || k == nil {
 		return err
 	}

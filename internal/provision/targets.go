@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/urbd/urbd/control/config"
-	"github.com/urbd/urbd/internal/provision/confedit"
 	"github.com/urbd/urbd/replication/md"
 )
 
@@ -93,7 +92,7 @@ func (c *change) currentHost(p *participant) *host {
 
 // unfiledHost stands for a node that only daemons still know. In doubt it has disks, and so may have newer data.
 func (c *change) unfiledHost(name string) *host {
-	h := &host{Host: confedit.Host{Name: name, ID: -1}}
+	h := &host{Name: name, ID: -1}
 	for _, v := range c.lead.own().Volumes {
 		h.Volumes = append(h.Volumes, volume{Number: v.Number, Minor: v.Minor, Disk: "(not known)"})
 	}
@@ -108,7 +107,7 @@ func (c *change) namedHost(p *participant) (*host, error) {
 			c.resource, len(model.Volumes), c.lead.File)
 	}
 	now := c.targets[p.name].now
-	h := *cmp.Or(now, &host{Host: confedit.Host{Name: p.name, ID: -1}, Volumes: model.Volumes})
+	h := *cmp.Or(now, &host{Name: p.name, ID: -1, Volumes: model.Volumes})
 	v := h.volume(model.Volumes[0].Number)
 	if now == nil || p.Named.Disk == "" || p.Named.MetaDisk != "" {
 		v.MetaDisk, v.IsIndexed = p.Named.MetaDisk, false

@@ -60,7 +60,7 @@ func isSameJob(a, b control.ScrubOptions) bool {
 // newScrub returns the scrub that follows last, which may be nil.
 func newScrub(last *control.Scrub, o control.ScrubOptions, node uint8) *control.Scrub {
 	now := time.Now().Unix()
-	s := &control.Scrub{ScrubVersion: control.ScrubVersion{ID: uint64(now), Node: node}, Options: o, State: control.ScrubRunning, Begun: now}
+	s := &control.Scrub{ID: uint64(now), Node: node, Options: o, State: control.ScrubRunning, Begun: now}
 	if last != nil {
 		s.ID, s.Saved = max(s.ID, last.ID+1), savedBy(last)
 	}

@@ -30,7 +30,7 @@ func (c *cluster) scrub(o control.ScrubOptions) *control.Scrub {
 }
 
 func TestDamagedRecordIsRefusedAndLogged(t *testing.T) {
-	dir, finished := t.TempDir(), &control.Scrub{ScrubVersion: control.ScrubVersion{ID: 1800000000}, State: control.ScrubFinished}
+	dir, finished := t.TempDir(), &control.Scrub{ID: 1800000000, State: control.ScrubFinished}
 	path := filepath.Join(dir, recordFile)
 	if err := recordKind.Write(path, fileRecord{recordVersion, map[uint32]uint64{0: 7}, control.Scrubs{Latest: finished, Complete: finished}}); err != nil {
 		t.Fatal(err)
@@ -70,8 +70,8 @@ func TestAbsurdRecordBlindsNoNode(t *testing.T) {
 					spoil(&record.Scrubs)
 					tell := func() {
 						for i := 0; isTold && i < nodes; i += 2 {
-							c.keepers[i].Take(1, Note{Scrubs: control.Scrubs{Complete: record.Complete}})
-							c.keepers[i].Take(1, Note{Scrubs: control.Scrubs{Latest: record.Latest}})
+							c.keepers[i].Take(1, Note{Complete: record.Complete})
+							c.keepers[i].Take(1, Note{Latest: record.Latest})
 						}
 					}
 					if text, _ := json.Marshal(record); os.WriteFile(path, text, 0o644) != nil {

@@ -226,7 +226,7 @@ func (k *Keeper) notesFor(peer, self uint8) (notes []Note) {
 	}
 	if since := k.known.Since; !isGreeted || since != 0 && (has.Since == 0 || since < has.Since) {
 		has.Since = since
-		notes = append(notes, Note{Scrubs: control.Scrubs{Since: since}, IsHello: !isGreeted})
+		notes = append(notes, Note{Since: since, IsHello: !isGreeted})
 	}
 	for slot := range slots {
 		ours, theirs := *slot.in(&k.known), slot.in(has)

@@ -276,7 +276,7 @@ func (j *job) mendBlock(ctx context.Context, volume uint32, b mend.Block, policy
 
 // list adds a block to those that the record names.
 func (j *job) list(volume uint32, b mend.Block) {
-	next := control.ScrubBlocks{ScrubPlace: control.ScrubPlace{Volume: volume, Offset: b.Offset}, Bytes: uint64(b.Bytes),
+	next := control.ScrubBlocks{Volume: volume, Offset: b.Offset, Bytes: uint64(b.Bytes),
 		Differs: b.Differs(), Outvoted: nodeSet(b.Outvoted()...), Unreadable: nodeSet(b.Unreadable()...), IsLost: b.IsLost(),
 		Rotten: nodeSet(b.Rotten()...), ByChecksum: b.IsDecidedByChecksum()}
 	j.s.Outvoted |= next.Outvoted

@@ -2,18 +2,24 @@ package stored
 
 import (
 	"bytes"
-	"encoding/json"
+	jsonv1 "encoding/json"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"unicode/utf8"
-
-	strictjson "sigs.k8s.io/json"
 
 	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/internal/textfile"
 )
+
+// exactKeys reads values in the form that the first version of encoding/json gives them, which is part of every stored
+// format. But the case of a key counts, and no key may stand twice.
+var exactKeys = json.JoinOptions(jsonv1.DefaultOptionsV1(), jsonv1.ReportErrorsWithLegacySemantics(false),
+	json.MatchCaseInsensitiveNames(false), jsontext.AllowDuplicateNames(false))
 
 // isStruct reports whether a value is a struct, or points to one.
 func isStruct(value any) bool {
@@ -27,9 +33,9 @@ func isStruct(value any) bool {
 // Encode returns the file for a value, as JSON. It fails if Decode would refuse that file for its size.
 // A struct must have no key "checksum" of its own.
 func (k Kind) Encode(value any) ([]byte, error) {
-	marshal := json.Marshal
+	marshal := jsonv1.Marshal
 	if k.IsIndented {
-		marshal = func(value any) ([]byte, error) { return json.MarshalIndent(value, "", "  ") }
+		marshal = func(value any) ([]byte, error) { return jsonv1.MarshalIndent(value, "", "  ") }
 	}
 	text, err := marshal(value)
 	if err != nil {
@@ -71,7 +77,7 @@ func (k Kind) ReadPart(path string, into any) error {
 	}
 	text, _, err := unwrap(file, into)
 	if err == nil {
-		err = strictjson.UnmarshalCaseSensitivePreserveInts(text, into)
+		err = json.Unmarshal(text, into, exactKeys)
 	}
 	if err != nil {
 		return k.Refuse(path, err)
@@ -97,14 +103,25 @@ func unmarshal(text []byte, into any) (hasUnknownKey bool, _ error) {
 	if value := string(bytes.TrimSpace(text)); value == "" || value == "null" && isStruct(into) {
 		return false, errors.New("it is empty")
 	}
-	faults, err := strictjson.UnmarshalStrict(text, into)
-	if isSyntax, offset := strictjson.SyntaxErrorOffset(err); isSyntax {
-		return false, fmt.Errorf("line %d: %w", 1+bytes.Count(text[:max(offset, 1)-1], []byte("\n")), err)
+	err := json.Unmarshal(text, into, exactKeys, json.RejectUnknownMembers(true))
+	if fault, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
+		if fault.Err == jsontext.ErrDuplicateName {
+			return false, fmt.Errorf("it has twice the key %s", keyAt(fault.JSONPointer))
+		}
+		return false, fmt.Errorf("line %d: %w", 1+bytes.Count(text[:fault.ByteOffset], []byte("\n")), fault.Err)
 	}
-	if err != nil || len(faults) == 0 {
-		return false, err
+	if fault, ok := errors.AsType[*json.SemanticError](err); ok {
+		if fault.Err == json.ErrUnknownName {
+			return true, fmt.Errorf("it has the unknown key %s", keyAt(fault.JSONPointer))
+		}
+		if fault.Err == nil && fault.JSONPointer != "" {
+			return false, fmt.Errorf("the key %s has a value of the wrong type", keyAt(fault.JSONPointer))
+		}
 	}
-	// The library tells its two faults apart only by their words. Both are refused, whatever it calls them.
-	words := strings.NewReplacer("unknown field", "the unknown key", "duplicate field", "twice the key")
-	return true, fmt.Errorf("it has %.200s", words.Replace(faults[0].Error()))
+	return false, err
+}
+
+// keyAt names a key by the keys and indexes that lead to it, as in "rules.0.last".
+func keyAt(place jsontext.Pointer) string {
+	return fmt.Sprintf("%.200q", strings.Join(slices.Collect(place.Tokens()), "."))
 }

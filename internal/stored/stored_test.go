@@ -64,14 +64,14 @@ func TestKeys(t *testing.T) {
 	for file, complaint := range map[string]string{
 		`{"hold":[1]}`:                        `the unknown key "hold"`,
 		`{"Name":"a"}`:                        `the unknown key "Name"`,
-		`{"rules":[{"last":1,"yearly":5}]}`:   `the unknown key "rules[0].yearly"`,
+		`{"rules":[{"last":1,"yearly":5}]}`:   `the unknown key "rules.0.yearly"`,
 		`{"by-id":{"1":{"LAST":1}}}`:          `the unknown key "by-id.1.LAST"`,
 		`{"name":"a","name":"b"}`:             `twice the key "name"`,
 		`{"by-id":{"1":{},"1":{"last":1}}}`:   `twice the key "by-id.1"`,
 		`{"name":"a","checksum":"0a1b2c3d"}`:  `the unknown key "checksum"`,
 		`{"name":"a"}{"name":"b"}`:            "line 1: invalid character",
-		"{\n\"name\":\"a\",\n}":               "line 3: invalid character",
-		`{"name":5}`:                          "cannot unmarshal number",
+		"{\n\"name\":\"a\",\n}":               "line 2: invalid character ','",
+		`{"name":5}`:                          `"name" has a value of the wrong type`,
 		"null":                                "it is empty",
 		`{"name":` + strings.Repeat("[", 1e5): "exceeded max depth",
 	} {
@@ -95,7 +95,7 @@ func TestEncodings(t *testing.T) {
 		"\xff\xfe\"\x00\xe9\x00\"\x00": "",
 		"\n\"\xe9\"":                   "line 2 is not UTF-8",
 		"\"\x00a\x00\"\x00":            "UTF-16",
-		"\"é":                          "unexpected end",
+		"\"é":                          "unexpected EOF",
 	} {
 		var got string
 		err := stored.Kind{}.Decode("f", []byte(file), &got)

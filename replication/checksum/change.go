@@ -68,7 +68,7 @@ func (o *op) needsOpen(r *region) bool {
 
 func (g *Guard) beginOpening(r *region) {
 	r.stage = isOpening
-	r.io = IO{Request: Request{Kind: Write, Off: g.plan.indexAt(r.number), Mem: g.void, FUA: true}, job: opening, slot: &r.slot}
+	r.io = IO{Kind: Write, Off: g.plan.indexAt(r.number), Mem: g.void, FUA: true, job: opening, slot: &r.slot}
 	g.issueOwn(&r.io)
 }
 

@@ -107,7 +107,7 @@ func (g *Guard) readAgain(o *op) bool {
 		}
 	}
 	size := min((o.suspects.end-o.suspects.first)*BlockBytes, uint64(len(g.scratch)))
-	o.again = IO{Request: Request{Kind: Read, Off: o.suspects.first * BlockBytes, Mem: g.scratch[:size]}, job: readingAgain, op: o}
+	o.again = IO{Kind: Read, Off: o.suspects.first * BlockBytes, Mem: g.scratch[:size], job: readingAgain, op: o}
 	o.pending++
 	g.issueOwn(&o.again)
 	return true

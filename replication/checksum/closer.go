@@ -132,7 +132,7 @@ func (g *Guard) closeRegions() {
 	}
 	if g.step == writingPages && !g.isStopped && g.writePages() {
 		g.step = awaitingFlush
-		g.flush = IO{Request: Request{Kind: Flush}, job: flushing}
+		g.flush = IO{Kind: Flush, job: flushing}
 		g.issueOwn(&g.flush)
 	}
 	if g.isStopped || g.step == noBatch && len(g.due) == 0 {
@@ -197,7 +197,7 @@ func (g *Guard) flushed(errno int32) {
 		}
 		r.stage, r.isVoid = isWritingIndex, false
 		r.encode(&g.plan, r.number, r.mem)
-		r.io = IO{Request: Request{Kind: Write, Off: g.plan.indexAt(r.number), Mem: r.mem}, job: writingIndex, slot: &r.slot}
+		r.io = IO{Kind: Write, Off: g.plan.indexAt(r.number), Mem: r.mem, job: writingIndex, slot: &r.slot}
 		g.indexes++
 		g.issueOwn(&r.io)
 	}

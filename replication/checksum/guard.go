@@ -50,7 +50,7 @@ func New(p Plan, h Host, m Memory) *Guard {
 	beginBlock(g.void, voidMark, p.Seal)
 	if p.IsNew { // Nothing waits for the label. Without it the next attach draws another seal.
 		g.surveyed = p.regions()
-		g.label = IO{Request: Request{Kind: Write, Off: p.LabelAt(), Mem: scratch[BlockBytes : 2*BlockBytes], FUA: true}, job: writingLabel}
+		g.label = IO{Kind: Write, Off: p.LabelAt(), Mem: scratch[BlockBytes : 2*BlockBytes], FUA: true, job: writingLabel}
 		p.Label.Encode(p.Area, g.label.Mem)
 		g.issueOwn(&g.label)
 	}

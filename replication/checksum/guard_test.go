@@ -79,7 +79,7 @@ func testPlan(t *testing.T) Plan {
 	if !ok {
 		t.Fatal("no area")
 	}
-	return Plan{Area: a, Label: Label{Seal: 7, IsBlank: true}, IsNew: true}
+	return Plan{Area: a, Seal: 7, IsBlank: true, IsNew: true}
 }
 
 func TestSumsOutlastEvictionsAndAnAttach(t *testing.T) {

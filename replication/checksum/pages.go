@@ -29,7 +29,7 @@ func (g *Guard) load(o *op) bool {
 
 func (g *Guard) read(s *slot, off uint64) {
 	s.state = reading
-	s.io = IO{Request: Request{Kind: Read, Off: off, Mem: s.mem}, job: loading, slot: s}
+	s.io = IO{Kind: Read, Off: off, Mem: s.mem, job: loading, slot: s}
 	g.issueOwn(&s.io)
 }
 
@@ -72,7 +72,7 @@ func (g *Guard) writePage(p *slot) {
 	r.hashes[p.page], p.isWriting = hashOfPage(p.mem), true
 	r.writing++
 	g.pagesWriting++
-	p.io = IO{Request: Request{Kind: Write, Off: g.plan.pageAt(r.number, p.page), Mem: p.mem}, job: writingPage, slot: p}
+	p.io = IO{Kind: Write, Off: g.plan.pageAt(r.number, p.page), Mem: p.mem, job: writingPage, slot: p}
 	g.issueOwn(&p.io)
 }
 

@@ -17,8 +17,7 @@ import (
 func detachHanging(t *testing.T, e *engine.Engine) {
 	t.Helper()
 	err := e.DetachDisk(background(t), 0)
-	var hangs *engine.Hanging
-	if errors.As(err, &hangs) {
+	if hangs, ok := errors.AsType[*engine.Hanging](err); ok {
 		err = wait(t, hangs.Ended)
 	}
 	check(t, err)

@@ -28,7 +28,7 @@ type guardedVolume struct {
 func newGuardedVolume(t *testing.T) *guardedVolume {
 	v := &guardedVolume{t: t, lower: &enginetest.Disk{Data: make([]byte, 1<<20)}, flushFailed: make(chan struct{}, 1)}
 	area, _ := checksum.AreaBelow(1 << 20)
-	v.plan = checksum.Plan{Area: area, Label: checksum.Label{Seal: 5}, IsNew: true}
+	v.plan = checksum.Plan{Area: area, Seal: 5, IsNew: true}
 	v.e = start(t, engine.Config{Core: &puppet{step: v.step}})
 	var err error
 	v.q, err = enginetest.NewQueue(1)

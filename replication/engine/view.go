@@ -79,7 +79,7 @@ func (e *Engine) OpenView(plan []ViewPlan) (*View, error) {
 	if err != nil {
 		return nil, err
 	}
-	view := &View{e: e, old: make(chan OldBlocks, viewPages), keeper: keeper{memory: memory},
+	view := &View{e: e, old: make(chan OldBlocks, viewPages), memory: memory,
 		settled: make(chan struct{}), broken: make(chan struct{}), drained: make(chan struct{})}
 	next := make([]*grains.Set, len(plan))
 	for i, p := range plan { // The sets are made here, so that the engine's thread does not wait for memory.

@@ -161,7 +161,7 @@ func (s *views) read(view *View, index int, from, end int64) bool {
 	x := view.Volumes[index]
 	x.taken.Add(from, end-from)
 	id := s.e.ios.get(io{vol: x.v, begun: s.e.now})
-	s.reads[id] = &oldRead{OldBlocks: OldBlocks{Volume: index, Offset: from, Data: mem, buf: buf}, view: view}
+	s.reads[id] = &oldRead{Volume: index, Offset: from, Data: mem, buf: buf, view: view}
 	view.reading++
 	s.e.watchForStranded()
 	x.v.guarded(&checksum.Request{ID: id, Kind: checksum.Read, Off: uint64(from), Bytes: uint32(len(mem)), Mem: mem})

@@ -58,9 +58,8 @@ func TestLayoutFits(t *testing.T) {
 			BytesPerBit: rapid.SampledFrom([]uint32{4096, 1 << 16}).Draw(t, "bpb"),
 		}
 		l, err := s.Layout()
-		var bad *Error
 		if err != nil {
-			if !errors.As(err, &bad) {
+			if _, ok := errors.AsType[*Error](err); !ok {
 				t.Fatalf("error %v", err)
 			}
 			return

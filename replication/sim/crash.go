@@ -126,7 +126,7 @@ func newCrashStory(seed uint64) *Story {
 	conf.Disk.ALExtents = 7
 	growLog(seed, &conf)
 	conf.PeerDev.ResyncRate = []uint32{40 << 10, 400 << 10}[r.Intn(2)]
-	s := &Story{Pair: NewPair(seed, conf), Options: Options{Seed: seed, Chapters: 1}, load: []float64{0.3, 0.6, 0.9}[r.Intn(3)]}
+	s := &Story{Pair: NewPair(seed, conf), Seed: seed, Chapters: 1, load: []float64{0.3, 0.6, 0.9}[r.Intn(3)]}
 	s.dice = &s.rng
 	s.stintBitmaps(seed)
 	for _, n := range s.Nodes {

@@ -204,7 +204,7 @@ func (c *crash) revive(a, b *survivor, x, y *attached, bare bits) {
 		conf.Disk.DiskSize = s
 	}
 	p := NewPair(c.rng.Uint64(), conf)
-	s := &Story{Pair: p, Options: Options{Seed: c.Seed, Chapters: 1}, dice: &p.rng}
+	s := &Story{Pair: p, Seed: c.Seed, Chapters: 1, dice: &p.rng}
 	p.oracle = c.oracle.afterPowerCut(conf.Volatile)
 	c.install(p.A.vols[0], a, x)
 	c.install(p.B.vols[0], b, y)

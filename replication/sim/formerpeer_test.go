@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/urbd/urbd/replication"
@@ -38,9 +39,9 @@ func (s *stage) removesPeers(n int) {
 
 // addsPeers begins with the highest node-id, so that a client comes before the disks. It then mends the cluster.
 func (s *stage) addsPeers(n int) {
-	for id := len(s.Nodes) - 1; id >= 0; id-- {
+	for id, v := range slices.Backward(s.Nodes) {
 		if id != n {
-			s.addPeer(s.Nodes[n], s.Nodes[id])
+			s.addPeer(s.Nodes[n], v)
 		}
 	}
 	s.mend()

@@ -126,7 +126,7 @@ var kindsOfReads = map[look.Reading]checksum.Kind{
 // start gives an operation of the core to the Guard.
 func (s *storedSums) start(io *replication.DiskIO) {
 	s.lastID++
-	r := &guardedIO{io: io, Request: checksum.Request{ID: s.lastID, Off: io.Sector.Bytes(), Bytes: io.Bytes, FUA: io.FUA}}
+	r := &guardedIO{io: io, ID: s.lastID, Off: io.Sector.Bytes(), Bytes: io.Bytes, FUA: io.FUA}
 	switch {
 	case io.Op == replication.OpWrite:
 		r.Kind, r.Mem = checksum.Write, bytesOf(s.v.n.memory(io.Buf, int(io.Bytes/unit.SectorSize)))

@@ -1,6 +1,8 @@
 package sim
 
 import (
+	"slices"
+
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/internal/lostdisk"
 	"github.com/urbd/urbd/replication/internal/uuid9"
@@ -57,12 +59,7 @@ func (s *side9) countsForOthers(v uint64) bool { return contains(s.others, v) }
 func (s *side9) had(v uint64) bool             { return contains(s.history, v) }
 
 func contains(list []uint64, v uint64) bool {
-	for _, x := range list {
-		if x == v {
-			return true
-		}
-	}
-	return false
+	return slices.Contains(list, v)
 }
 
 // missedEnd reports whether a has missed the end of a resync to b: a still has a bitmap UUID toward b, while b has none
@@ -129,12 +126,7 @@ var uuidTable9 = []struct {
 	{"lost-disk", func(a, b *side9) bool { return lostDisk9(b, a) }, -hgSource},
 	{"bitmap-both", func(a, b *side9) bool { return a.counts(b.bm) }, hgSplitAuto},
 	{"history-both", func(a, b *side9) bool {
-		for _, h := range a.history {
-			if b.had(h) {
-				return true
-			}
-		}
-		return false
+		return slices.ContainsFunc(a.history, b.had)
 	}, hgSplit},
 }
 

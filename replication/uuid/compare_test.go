@@ -21,7 +21,7 @@ const (
 )
 
 func side(current, bitmap, h0, h1 uint64) Side {
-	return Side{Announced: Announced{Gen: Gen{current, bitmap, [2]uint64{h0, h1}}}}
+	return Side{Gen: Gen{current, bitmap, [2]uint64{h0, h1}}}
 }
 
 func crashed(s Side) Side { s.Flags |= FlagCrashedPrimary; return s }

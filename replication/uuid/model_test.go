@@ -40,7 +40,7 @@ func (r *replica) side(flags Flags) Side {
 	for b := r.bits; b != 0; b &= b - 1 {
 		n++
 	}
-	return Side{Announced: Announced{Gen: r.Self, DirtyBits: n, Flags: flags}, Primary: r.primary, Disk: r.disk}
+	return Side{Gen: r.Self, DirtyBits: n, Flags: flags, Primary: r.primary, Disk: r.disk}
 }
 
 // cluster is two replicas and what happens to them. Whatever happens, a

@@ -26,7 +26,7 @@ var rules = []rule{
 	{dir: "internal/textfile", allow: []string{"golang.org/x/text/..."}},
 	{dir: "internal/health/logbook", allow: []string{zerolog}},
 	{dir: "internal/prose"},
-	{dir: "internal/stored", allow: []string{"sigs.k8s.io/json"}},
+	{dir: "internal/stored"},
 	{dir: "internal/unixsock", allow: []string{unix}},
 	{dir: "internal/proc/procfs"},
 	{dir: "internal/folders"},

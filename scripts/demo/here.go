@@ -67,8 +67,7 @@ func (p *prepared) playHere(ctx context.Context, o options) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	var exit *exec.ExitError
-	if errors.As(err, &exit) {
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		return p.verdict(exit.ExitCode())
 	}
 	return err

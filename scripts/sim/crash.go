@@ -31,9 +31,7 @@ func crashes() int {
 	var wg sync.WaitGroup
 	next, failed := *from, 0
 	for range *jobs {
-		wg.Add(1)
-		go func() {
-			defer wg.Done()
+		wg.Go(func() {
 			for {
 				mu.Lock()
 				seed := next
@@ -49,7 +47,7 @@ func crashes() int {
 				failed += crashFailed(seed, fail)
 				mu.Unlock()
 			}
-		}()
+		})
 	}
 	wg.Wait()
 	fmt.Printf("%v: %d failed, %v\n", total, failed, time.Since(start).Round(time.Millisecond))

@@ -21,7 +21,7 @@ func TestToward(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	near := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "near"}, PeerName: "far"}
+	near := &netlink.Veth{Name: "near", PeerName: "far"}
 	must(netlink.LinkAdd(near))
 	addr, err := netlink.ParseAddr("10.77.0.1/24")
 	must(err)

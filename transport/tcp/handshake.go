@@ -101,8 +101,7 @@ func (a *attempt) features(ctx context.Context) (*wire.Features, error) {
 	}
 	var got wire.Packet
 	if err := a.body(ctx, h, wire.Level{}, &got); err != nil {
-		var bad *wire.Error
-		if errors.As(err, &bad) {
+		if _, ok := errors.AsType[*wire.Error](err); ok {
 			return nil, refuse(ErrWrongPacket, "expected ConnectionFeatures length: 72, received: %d", h.Length)
 		}
 		return nil, err
@@ -250,8 +249,7 @@ func (a *attempt) expect(ctx context.Context, l wire.Level, c wire.Code, name st
 	}
 	var got wire.Packet
 	if err := a.body(ctx, h, l, &got); err != nil {
-		var bad *wire.Error
-		if errors.As(err, &bad) {
+		if _, ok := errors.AsType[*wire.Error](err); ok {
 			return nil, fmt.Errorf("%s payload of %d bytes: %w", name, h.Length, otherwise)
 		}
 		return nil, err

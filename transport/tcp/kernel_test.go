@@ -109,8 +109,7 @@ func TestKernelWrongSecret(t *testing.T) {
 	p := kernelPeer(t, "--cram-hmac-alg=sha1", "--shared-secret=topsecret")
 	p.CramAlg, p.Secret = "sha1", "another"
 	_, err := new(Connector).Dial(testContext(t), p)
-	var r *Refused
-	if !errors.As(err, &r) {
+	if _, ok := errors.AsType[*Refused](err); !ok {
 		t.Errorf("dial: %v", err)
 	}
 	standAlone(t)

@@ -74,8 +74,7 @@ func FuzzDecode(f *testing.F) {
 		}
 		var first Packet
 		if err := Decode(h, body, l, &first); err != nil {
-			var e *Error
-			if !errors.As(err, &e) {
+			if _, ok := errors.AsType[*Error](err); !ok {
 				t.Fatalf("%v is no *Error", err)
 			}
 			return

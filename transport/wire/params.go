@@ -260,11 +260,11 @@ func decodeSizes(b []byte) *Sizes {
 
 // decodeName cuts b at its NUL, which it must have.
 func decodeName(c Code, b []byte) (string, error) {
-	i := bytes.IndexByte(b, 0)
-	if i < 0 {
+	text, _, ok := bytes.Cut(b, []byte{0})
+	if !ok {
 		return "", malformed(c, "name of an algorithm without its NUL")
 	}
-	return string(b[:i]), nil
+	return string(text), nil
 }
 
 // appendName pads s with NULs to maxName bytes.

@@ -10,7 +10,7 @@ import (
 // back, and syscall.Syscall6 keeps it until the runtime's monitor takes it away.
 type syscall6 = func(trap, a1, a2, a3, a4, a5, a6 uintptr) (r1, r2 uintptr, err syscall.Errno)
 
-// blockingSyscall6 is for calls that may last. Go 1.26 looks only once for threads in
+// blockingSyscall6 is for calls that may last. Go 1.27 looks only once for threads in
 // system calls when it stops the world, and its monitor may sleep for a minute while the
 // world is being stopped: a thread that enters a call by Syscall6 at that very moment is
 // missed, and until its call returns nothing of the process runs, no other resource and

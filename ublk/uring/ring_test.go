@@ -314,7 +314,7 @@ func TestDetach(t *testing.T) {
 	if len(gone.got) != 0 || r.Stats().Dropped != 2 {
 		t.Errorf("detached handler got %d, dropped %d", len(gone.got), r.Stats().Dropped)
 	}
-	for i := 0; i < 253; i++ { // all but h's own number and one
+	for i := range 253 { // all but h's own number and one
 		if k := r.Attach(gone); k == gone.kind || k == h.kind || k == 0 {
 			t.Fatalf("attach %d gave kind %d", i, k)
 		}

@@ -243,9 +243,7 @@ func compare(t testing.TB, model []byte, nodes ...*node) {
 func load(t testing.TB, q *enginetest.Queue, model []byte, workers, rounds int) {
 	var wg sync.WaitGroup
 	for w := range workers {
-		wg.Add(1)
-		go func() {
-			defer wg.Done()
+		wg.Go(func() {
 			part := len(model) / workers &^ 4095
 			r := rand.New(rand.NewPCG(uint64(w), 7))
 			for range rounds {
@@ -276,7 +274,7 @@ func load(t testing.TB, q *enginetest.Queue, model []byte, workers, rounds int) 
 					return
 				}
 			}
-		}()
+		})
 	}
 	wg.Wait()
 }

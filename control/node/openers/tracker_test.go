@@ -53,8 +53,7 @@ func TestKnownOpener(t *testing.T) {
 		t.Errorf("open for writing: %+v", use)
 	}
 	isUs := func(err error) bool {
-		var busy *ublk.BusyError
-		if errors.As(err, &busy) {
+		if busy, ok := errors.AsType[*ublk.BusyError](err); ok {
 			for _, h := range busy.Holders { // the machine's udev may be among them
 				if h.PID == os.Getpid() && strings.HasPrefix(filepath.Base(os.Args[0]), h.Comm) {
 					return true

@@ -63,7 +63,7 @@ func store(dir *confined.Dir, c content, at time.Time, keep Keep, stopAt int64) 
 	}
 	defer func() { err = errors.Join(err, w.Close()) }()
 	err = errors.Join(w.Verify(context.Background(), noProgress),
-		w.Begin(context.Background(), Request{Keep: &keep, Source: Source{Resource: "r0", Time: at, Volumes: []Volume{{Size: c.size}}}}, noProgress))
+		w.Begin(context.Background(), Request{Keep: &keep, Resource: "r0", Time: at, Volumes: []Volume{{Size: c.size}}}, noProgress))
 	if _, begun := w.BeginVolume(); err != nil || begun != nil {
 		return errors.Join(err, begun)
 	}
@@ -293,7 +293,7 @@ func TestKeep(t *testing.T) {
 	var states []State
 	end := time.Date(2027, 3, 10, 12, 10, 0, 0, time.UTC) // It is a Wednesday.
 	for at, number := end.AddDate(0, -2, 0), int64(1); !at.After(end); at, number = at.Add(5*time.Minute), number+1 {
-		states = append(states, State{Number: number, Source: Source{Time: at}})
+		states = append(states, State{Number: number, Time: at})
 		kept := keep.kept(states)
 		states = slices.DeleteFunc(states, func(s State) bool { return !kept[s.Number] })
 	}
@@ -331,7 +331,7 @@ func TestLongestChain(t *testing.T) {
 		}
 		top = l.Name
 	}
-	s := &State{Source: Source{Time: at, Volumes: []Volume{{Size: c.size, Layer: top}}}}
+	s := &State{Time: at, Volumes: []Volume{{Size: c.size, Layer: top}}}
 	if err := errors.Join(new(catalog).publish(dir, s, nil), qemuCompares(path+"/"+s.Name()+"/volume0.qcow2", c)); err != nil {
 		t.Error(err)
 	}

@@ -60,7 +60,7 @@ func (l *layerFiles) explain(err error) error { return asDamage(imagePath(l.Name
 
 // readLayer goes by the image alone, as QEMU does, because a Writer may have changed the catalog since it was read.
 func readLayer(dir *confined.Dir, name string) (_ *layerFiles, err error) {
-	l := &layerFiles{layer: layer{Name: name}}
+	l := &layerFiles{Name: name}
 	defer l.closeAfter(&err)
 	if l.data, err = dir.Open(imagePath(name)); err != nil {
 		return nil, l.explain(err)
@@ -99,7 +99,7 @@ func editLayer(dir *confined.Dir, listed layer) (_ *layerFiles, err error) {
 }
 
 func createLayer(dir *confined.Dir, name, parent string, size int64) (_ *layerFiles, err error) {
-	l := &layerFiles{layer: layer{Name: name, Parent: parent, Hashes: name}}
+	l := &layerFiles{Name: name, Parent: parent, Hashes: name}
 	defer l.closeAfter(&err)
 	if l.data, err = dir.Create(imagePath(name)); err != nil {
 		return nil, err

@@ -34,7 +34,7 @@ func TestSenderWithoutProgressLosesTheFolder(t *testing.T) {
 	l := newLab(t, Keep{Last: 9})
 	l.backUp(1, 0, 1)
 	w := l.writer()
-	l.must(errors.Join(w.Verify(t.Context(), noProgress), w.Begin(t.Context(), Request{Source: Source{Resource: "r0", Time: l.now, Volumes: []Volume{{Size: 4096}}}}, noProgress)))
+	l.must(errors.Join(w.Verify(t.Context(), noProgress), w.Begin(t.Context(), Request{Resource: "r0", Time: l.now, Volumes: []Volume{{Size: 4096}}}, noProgress)))
 	_, err := w.BeginVolume()
 	l.must(err)
 	l.expectBusy(true)

@@ -65,7 +65,7 @@ func (l Listing) LastWhole() *State {
 func (l Listing) Removes(k Keep, next time.Time) []State {
 	states := slices.Clone(l.States)
 	if !next.IsZero() && len(states) > 0 {
-		states = append(states, State{Number: states[len(states)-1].Number + 1, Source: Source{Time: next}, Whole: next})
+		states = append(states, State{Number: states[len(states)-1].Number + 1, Time: next, Whole: next})
 	}
 	before, after := l.Keep.needed(states), k.needed(states)
 	return slices.DeleteFunc(states, func(s State) bool { return !before[s.Number] || after[s.Number] })

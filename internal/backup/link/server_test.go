@@ -34,7 +34,7 @@ func calls(all ...call) (frames []byte) {
 }
 
 func request(change func(*folder.Request)) call {
-	q := &folder.Request{Source: folder.Source{Resource: "r0", Time: time.Unix(1e9, 0), Volumes: []folder.Volume{{Size: 4 << 20}}}}
+	q := &folder.Request{Resource: "r0", Time: time.Unix(1e9, 0), Volumes: []folder.Volume{{Size: 4 << 20}}}
 	change(q)
 	return call{Method: "Begin", Request: q}
 }

@@ -50,7 +50,7 @@ func TestDefaultRuleGivesWayToAChosenOne(t *testing.T) {
 func TestPlanNamesTheStatesThatARuleRemoves(t *testing.T) {
 	l := &folder.Listing{ID: "F", Keep: folder.DefaultKeep}
 	for i := range 5 {
-		l.States = append(l.States, folder.State{Number: int64(i + 1), Whole: time.Now(), Source: folder.Source{Time: time.Now().AddDate(0, 0, i-5)}})
+		l.States = append(l.States, folder.State{Number: int64(i + 1), Whole: time.Now(), Time: time.Now().AddDate(0, 0, i-5)})
 	}
 	j := &Job{nodes: []*node{nodeThatSays(reply{Listing: l}), nodeThatSays(reply{Listing: l})}}
 	plan := j.describeRule(&folder.Keep{Last: 3})

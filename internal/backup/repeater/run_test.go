@@ -118,8 +118,8 @@ func (s *stage) resourceOn(a *actor) *control.Resource {
 
 // add stores a state that was taken some time ago.
 func (s *stage) add(a *actor, ago time.Duration) {
-	state := folder.State{Number: int64(len(s.taken) + 1), Whole: time.Now(), Source: folder.Source{Resource: "db", Node: a.name,
-		Time: time.Now().Add(a.clockError - ago), Volumes: []folder.Volume{{Lineage: view.LineageOf(a.generation, []uint64{a.earlier})}}}}
+	state := folder.State{Number: int64(len(s.taken) + 1), Whole: time.Now(), Resource: "db", Node: a.name,
+		Time: time.Now().Add(a.clockError - ago), Volumes: []folder.Volume{{Lineage: view.LineageOf(a.generation, []uint64{a.earlier})}}}
 	s.taken[state.Number] = time.Now().Add(-ago)
 	s.listing.States = append(s.listing.States[max(len(s.listing.States)-3, 0):], state)
 }

@@ -31,7 +31,7 @@ type play struct {
 func newPlay(period, takes time.Duration) *play {
 	p := &play{now: time.Unix(1e9, 0), takes: takes}
 	for _, name := range []string{"alpha", "beta", "gamma"} {
-		p.members = append(p.members, &member{turn: turn{node: name + ".example.org", period: period}, isPrimary: name == "alpha"})
+		p.members = append(p.members, &member{node: name + ".example.org", period: period, isPrimary: name == "alpha"})
 	}
 	return p
 }

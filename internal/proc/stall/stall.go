@@ -1,6 +1,6 @@
 // Package stall limits how long a race in Go's runtime can stop the whole process.
 //
-// The garbage collector stops all goroutines for a moment. Go 1.26 looks only once for threads in system calls when
+// The garbage collector stops all goroutines for a moment. Go 1.27 looks only once for threads in system calls when
 // it does so, and misses a thread that is just entering a call. No goroutine runs then until that call returns, or
 // until the runtime's monitor thread notices it. The monitor sleeps until the next timer of the process is due, and
 // for a minute if there is none.

@@ -116,7 +116,7 @@ func (s *applyStorm) wish(lost *native.Node) string {
 
 // withOverwrite gives up what earlier rounds have left on the disks.
 func withOverwrite(nodes string) string {
-	for _, word := range strings.Fields(nodes) {
+	for word := range strings.FieldsSeq(nodes) {
 		if name, _, hasDisk := strings.Cut(word, ":/"); hasDisk {
 			nodes += " --overwrite " + name
 		}

@@ -109,7 +109,7 @@ func TestNewStart_OnEqualDisks(t *testing.T) {
 	awaitThirdVote(t, beta)
 
 	// A block that has rotted is never served.
-	for _, layer := range strings.Fields(gamma.Run("sh", "-c", "ls /var/backups/old/layers/*.qcow2")) {
+	for layer := range strings.FieldsSeq(gamma.Run("sh", "-c", "ls /var/backups/old/layers/*.qcow2")) {
 		if at := bytes.Index(contentOf(t, gamma, layer), want[0][:4096]); at >= 0 {
 			gamma.Run("dd", "if=/dev/urandom", "of="+layer, "bs=4K", fmt.Sprint("seek=", at/4096), "count=1", "conv=notrunc")
 		}

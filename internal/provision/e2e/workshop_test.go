@@ -115,7 +115,7 @@ var diskNumbers = map[string]int{"/dev/sdb": 0, "/dev/sdc": 1}
 func (w *workshop) expectNodes(nodes string) {
 	w.t.Helper()
 	wanted := map[*native.Node]string{}
-	for _, word := range strings.Fields(nodes) {
+	for word := range strings.FieldsSeq(nodes) {
 		name, disk, _ := strings.Cut(word, ":")
 		wanted[w.node(name)] = disk
 	}

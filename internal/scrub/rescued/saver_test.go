@@ -16,14 +16,13 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/urbd/urbd/control"
-	"github.com/urbd/urbd/internal/scrub/mend"
 	"github.com/urbd/urbd/internal/scrub/scrubbed"
 )
 
 // blocks returns n short blocks from a block number on. The saved copy has the byte fill.
 func blocks(first, n int, fill byte) (all []scrubbed.Block) {
 	for i := range n {
-		all = append(all, scrubbed.Block{Change: mend.Change{Offset: uint64(first+i) * 4096, Winner: []byte{0}, Losers: map[uint8][]byte{1: {fill}}}})
+		all = append(all, scrubbed.Block{Offset: uint64(first+i) * 4096, Winner: []byte{0}, Losers: map[uint8][]byte{1: {fill}}})
 	}
 	return all
 }

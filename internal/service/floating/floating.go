@@ -93,7 +93,7 @@ func (a *Address) IsHeld() bool {
 
 func (a *Address) request() (netlink.Link, *netlink.Addr) {
 	ip := a.prefix.Addr()
-	return &netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: a.link.Index, Name: a.link.Name}},
+	return &netlink.Device{Index: a.link.Index, Name: a.link.Name},
 		&netlink.Addr{IPNet: &net.IPNet{IP: ip.AsSlice(), Mask: net.CIDRMask(a.prefix.Bits(), ip.BitLen())}}
 }
 

@@ -136,7 +136,7 @@ func TestLostSourceIsHandedOnByItsTarget(t *testing.T) {
 		l.GiveUpDisk(false)
 		l.SourceLost()
 		l.Detach()
-		l.Hear(peer, uuid.Announced{Gen: uuid.Gen{Current: theirs}})
+		l.Hear(peer, uuid.Announced{Current: theirs})
 		l.PeerIsUpToDate(peer, false)
 		l.Expose(next)
 		l.Attach(disk(old), true, true)

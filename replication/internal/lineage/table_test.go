@@ -25,7 +25,7 @@ func TestOnePeerIsAPair(t *testing.T) {
 		kept := []own{all.own}
 		for step := range 30 {
 			v, primary := random(), rng.IntN(2) == 0
-			heard := uuid.Announced{Gen: uuid.Gen{Current: v, Bitmap: random() * uint64(rng.IntN(2))}, DirtyBits: uint64(rng.IntN(2))}
+			heard := uuid.Announced{Current: v, Bitmap: random() * uint64(rng.IntN(2)), DirtyBits: uint64(rng.IntN(2))}
 			_, known := one.Heard(peer)
 			op := rng.IntN(17)
 			switch op {

@@ -19,8 +19,8 @@ type endCase struct {
 type endChange func(*endCase)
 
 func newEndCase(changes ...endChange) *endCase {
-	c := &endCase{node: newWorld(three, 0, 0).nodes[0].rules, Surroundings: Surroundings{
-		CountsMajority: true, InUse: true, Members: nodes.Of(1, 2), Disks: three, AllDisks: true, CurrentDisk: true}}
+	c := &endCase{node: newWorld(three, 0, 0).nodes[0].rules,
+		CountsMajority: true, InUse: true, Members: nodes.Of(1, 2), Disks: three, AllDisks: true, CurrentDisk: true}
 	for _, change := range changes {
 		change(c)
 	}

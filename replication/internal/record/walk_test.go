@@ -81,7 +81,7 @@ func (s *search) replay(steps []string) (broken violation) {
 func (s *search) shorten(steps []string, broken violation) []string {
 	for before := 0; before != len(steps); {
 		before = len(steps)
-		for i := len(steps) - 1; i >= 0; i-- {
+		for i := range slices.Backward(steps) {
 			if fewer := slices.Concat(steps[:i], steps[i+1:]); s.replay(fewer) == broken {
 				steps = fewer
 			}

@@ -25,7 +25,7 @@ type Resync struct {
 }
 
 // NoResync returns the Resync of a peer device that has had none. It has ended.
-func NoResync() *Resync { return &Resync{Life: Life{hasEnded: true}} }
+func NoResync() *Resync { return &Resync{hasEnded: true} }
 
 // Start describes a resync that begins.
 type Start struct {
@@ -40,7 +40,7 @@ type Start struct {
 // its bitmap before it heard of them.
 func StartResync(before *Resync, st Start) *Resync {
 	before.mustHaveEnded()
-	return &Resync{Life: Life{isActive: true}, entering: before.entering, pace: newPace(st.Blocks, st.Now),
+	return &Resync{isActive: true, entering: before.entering, pace: newPace(st.Blocks, st.Now),
 		target: target{byChecksum: st.ByChecksum},
 		source: source{offeredAt: before.source.offeredAt, isMarked: before.source.isMarked && st.IsOffered}}
 }

@@ -34,7 +34,7 @@ type Verify struct {
 }
 
 // NoVerify returns the Verify of a peer device that has had none. It has ended.
-func NoVerify() *Verify { return &Verify{Life: Life{hasEnded: true}} }
+func NoVerify() *Verify { return &Verify{hasEnded: true} }
 
 // NextStart returns where the next verify begins by default: where this one was stopped, or at 0.
 func (v *Verify) NextStart() unit.Sector { return v.next.From }
@@ -49,7 +49,7 @@ func (v *Verify) PlanNext(r Span, blocks unit.Bit) {
 // StartVerify returns a new verify of a volume of so many blocks. VerifyS covers what was planned on the one before it.
 func StartVerify(before *Verify, isTarget bool, blocks unit.Bit, now int64) *Verify {
 	before.mustHaveEnded()
-	v := &Verify{Life: Life{isActive: true}, isTarget: isTarget, stop: before.next.End, next: before.next}
+	v := &Verify{isActive: true, isTarget: isTarget, stop: before.next.End, next: before.next}
 	if !isTarget {
 		v.pos = before.next.From
 	}

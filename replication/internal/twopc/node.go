@@ -80,7 +80,7 @@ func (n *Node) Begin(now int64, tid uint32, c Change, own Vote) {
 	if c.Link == Connects {
 		near |= nodes.Of(c.Target)
 	}
-	t := &transaction{Message: Message{Kind: Prepare, ID: ID{n.Self, tid}, Change: c, Reach: ^(near | nodes.Of(n.Self))},
+	t := &transaction{Kind: Prepare, ID: ID{n.Self, tid}, Change: c, Reach: ^(near | nodes.Of(n.Self)),
 		asked: near, waits: near, result: own, reachable: near | nodes.Of(n.Self), deadline: now + n.patience()}
 	if c.Link == Disconnects {
 		t.reachable &^= nodes.Of(c.Target)

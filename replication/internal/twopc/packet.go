@@ -83,7 +83,7 @@ func MessageOf(k *wire.Packet, hasReachable bool) Message {
 		return voteOf(kind, k.Vote)
 	}
 	q := k.TwoPC
-	m := Message{Kind: kind, ID: ID{Initiator: int(q.Initiator), TID: q.TID}, Reach: nodes.Set(q.NodesToReach),
+	m := Message{Kind: kind, Initiator: int(q.Initiator), TID: q.TID, Reach: nodes.Set(q.NodesToReach),
 		Change: Change{Volume: k.Volume, Target: int(q.Target)}}
 	switch {
 	case k.Code == wire.PTwoPCPrepRsz:
@@ -98,7 +98,7 @@ func MessageOf(k *wire.Packet, hasReachable bool) Message {
 
 // voteOf decodes a vote.
 func voteOf(kind Kind, v *wire.TwoPCReply) Message {
-	m := Message{Kind: kind, ID: ID{Initiator: int(v.Initiator), TID: v.TID},
+	m := Message{Kind: kind, Initiator: int(v.Initiator), TID: v.TID,
 		Reachable: nodes.Set(v.Reachable), Primaries: nodes.Set(v.Primary), Weak: nodes.Set(v.Weak)}
 	if kind == Yes {
 		m.Size = v.Weak

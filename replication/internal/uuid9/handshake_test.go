@@ -69,5 +69,5 @@ func TestMissedEnd(t *testing.T) {
 }
 
 func side(s *Said, primary bool, disk state.Disk) uuid.Side {
-	return uuid.Side{Announced: uuid.Announced{Flags: uuid.Flags(s.Flags) & uuid.FlagsWire84}, Primary: primary, Disk: disk}
+	return uuid.Side{Flags: uuid.Flags(s.Flags) & uuid.FlagsWire84, Primary: primary, Disk: disk}
 }

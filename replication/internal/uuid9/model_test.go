@@ -26,7 +26,7 @@ func newModel(t *testing.T, n int, seed int64) *model {
 	m := &model{T: t, rng: rand.New(rand.NewSource(seed)), seen: map[string]int{}}
 	first := m.draw()
 	for i := range n {
-		x := &modelNode{Table: Table{Self: i, Slots: n - 1, Current: first, Exposed: first}, has: map[int]bool{}}
+		x := &modelNode{Self: i, Slots: n - 1, Current: first, Exposed: first, has: map[int]bool{}}
 		for k := range x.Peers {
 			x.Peers[k].Slot = -1
 			if k < n && k != i {

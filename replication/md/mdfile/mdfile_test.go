@@ -224,8 +224,7 @@ func FuzzParse(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		img, err := Parse(strings.NewReader(text))
 		if err != nil {
-			var bad *ParseError
-			if !errors.As(err, &bad) {
+			if _, ok := errors.AsType[*ParseError](err); !ok {
 				t.Fatal(err)
 			}
 			return

@@ -86,7 +86,7 @@ func (f *File) PlanSums(random uint64, asked ...unit.Sector) (*checksum.Plan, er
 
 // NewSums returns the plan of checksums that begin anew under a seal that was just drawn.
 func NewSums(area checksum.Area, seal md.Seal) *checksum.Plan {
-	return &checksum.Plan{Area: area, Label: checksum.Label{Seal: uint64(seal)}, IsNew: true}
+	return &checksum.Plan{Area: area, Seal: uint64(seal), IsNew: true}
 }
 
 // label reads the label, if its area lies beyond a volume of the given size. A label that cannot be read counts as none.

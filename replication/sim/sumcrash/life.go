@@ -79,7 +79,7 @@ func Live(seed uint64, log func(string)) Report {
 
 func newLife(seed uint64, log func(string)) *life {
 	dice := rand.New(rand.NewPCG(seed, 0x5035))
-	return &life{Report: Report{Cover: map[string]int{}}, dice: dice, log: log, now: 1e9, disk: disk{dice: dice, blocks: map[uint64]*block{}},
+	return &life{Cover: map[string]int{}, dice: dice, log: log, now: 1e9, disk: disk{dice: dice, blocks: map[uint64]*block{}},
 		hasSum: map[uint64]bool{}, sumsSeen: map[uint64]bool{}}
 }
 
@@ -122,7 +122,7 @@ func (l *life) run() {
 		case k == 5 && l.chance(0.2):
 			l.scan()
 		case k < 9:
-			l.launch(&checksum.IO{Request: checksum.Request{Kind: checksum.Flush}}).isPastGuard = true
+			l.launch(&checksum.IO{Kind: checksum.Flush}).isPastGuard = true
 		case k < 60 && len(l.requests) < depth, len(l.flying) == 0:
 			l.startAny()
 		case l.chance(l.faults.rot):

@@ -42,10 +42,10 @@ var columns = []column{
 	{Profile: lab.NVMe, title: "NVMe, 25 Gbit/s"},
 	{Profile: lab.SSD, title: "SATA SSD, gigabit"},
 	{Profile: lab.HDD, title: "spinning disks, gigabit"},
-	{Profile: lab.Profile{Name: "cache"}, title: "with a volatile cache", counts: true},
-	{Profile: lab.Profile{Name: "nocache", NoCache: true}, title: "without", counts: true},
-	{Profile: lab.Profile{Name: "usual"}, title: fmt.Sprintf("%d GiB, %d files", usualGiB, usualFiles), scale: 1},
-	{Profile: lab.Profile{Name: "tenfold"}, title: "ten times that", scale: 10},
+	{Name: "cache", title: "with a volatile cache", counts: true},
+	{Name: "nocache", NoCache: true, title: "without", counts: true},
+	{Name: "usual", title: fmt.Sprintf("%d GiB, %d files", usualGiB, usualFiles), scale: 1},
+	{Name: "tenfold", title: "ten times that", scale: 10},
 }
 
 func (o *Options) wants(c column, r row) bool {

@@ -59,7 +59,7 @@ func run(out, version string, when time.Time, trees []string) error {
 			return fmt.Errorf("%s: %w", arch, err)
 		}
 		index = mutate.AppendManifests(index, mutate.IndexAddendum{Add: image,
-			Descriptor: v1.Descriptor{Platform: &v1.Platform{OS: "linux", Architecture: arch}}})
+			Platform: &v1.Platform{OS: "linux", Architecture: arch}})
 	}
 	dir, err := layout.Write(out, empty.Index)
 	if err != nil {

@@ -79,7 +79,7 @@ func main() {
 	default:
 		ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 		ok := true
-		for _, o.pairs = range strings.Fields(o.pairs) {
+		for o.pairs = range strings.FieldsSeq(o.pairs) {
 			ok = series(ctx, o, all) && ok
 		}
 		stop()

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"os"
+	"slices"
 )
 
 // host is what a lab needs of a test.
@@ -45,14 +46,14 @@ func (h *host) end() {
 	if x := recover(); x != nil {
 		h.Errorf("%v", x)
 	}
-	for i := len(h.cleanups) - 1; i >= 0; i-- {
+	for _, cleanup := range slices.Backward(h.cleanups) {
 		func() {
 			defer func() {
 				if x := recover(); x != nil {
 					h.Errorf("%v", x)
 				}
 			}()
-			h.cleanups[i]()
+			cleanup()
 		}()
 	}
 }

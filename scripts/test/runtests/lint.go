@@ -14,7 +14,7 @@ type tool struct{ pkg, version string }
 
 var (
 	staticcheck = tool{"honnef.co/go/tools/cmd/staticcheck", "v0.8.2"}
-	deadcode    = tool{"golang.org/x/tools/cmd/deadcode", "v0.53.0"}
+	deadcode    = tool{"golang.org/x/tools/cmd/deadcode", "v0.54.0"}
 )
 
 func vet(t *tally) error {

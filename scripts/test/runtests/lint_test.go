@@ -12,7 +12,7 @@ import (
 func plant(t *testing.T, more ...string) {
 	t.Chdir(t.TempDir())
 	files := append([]string{
-		"go.mod", "module planted\n\ngo 1.26\n",
+		"go.mod", "module planted\n\ngo 1.27\n",
 		"cmd/main.go", "package main\n\nimport \"planted/lib\"\n\nfunc main() { lib.Used() }\n",
 		"lib/lib.go", "package lib\n\nfunc Used() {}\n",
 		"lib/libtest/helper.go", "package libtest\n\nfunc Help() {}\n",
@@ -40,7 +40,7 @@ func TestDeadCodeIsFound(t *testing.T) {
 		{"one of two exports, of which another module uses the other", "no program reaches", []string{
 			"lib/more.go", "package lib\n\nfunc Borrowed() {}\n\nfunc Unused() {}\n",
 			"lib/more_test.go", "package lib\n\nfunc init() { Unused() }\n",
-			"nested/go.mod", "module nested\n\ngo 1.26\n\nrequire planted v0.0.0\n\nreplace planted => ../\n",
+			"nested/go.mod", "module nested\n\ngo 1.27\n\nrequire planted v0.0.0\n\nreplace planted => ../\n",
 			"nested/main.go", "package main\n\nimport \"planted/lib\"\n\nfunc main() { lib.Borrowed() }\n",
 		}},
 		{"a helper that no test uses", "no test reaches", []string{"lib/libtest/more.go", "package libtest\n\nfunc Unused() {}\n"}},
@@ -62,7 +62,7 @@ func TestVetReachesModulesAndTags(t *testing.T) {
 	const mistake = "\n\nfunc Same(a int) int { a = a; return a }\n"
 	plant(t,
 		"lib/tagged.go", "//go:build rare\n\npackage lib"+mistake,
-		"nested/go.mod", "module nested\n\ngo 1.26\n",
+		"nested/go.mod", "module nested\n\ngo 1.27\n",
 		"nested/nested.go", "package nested"+mistake)
 	var got tally
 	if err := vet(&got); err == nil || got.passed != 1 || got.failed != 2 {

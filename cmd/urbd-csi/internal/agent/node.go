@@ -20,6 +20,7 @@ import (
 
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/request"
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
+	"github.com/urbd/urbd/internal/health"
 )
 
 // stagePatience is how long a call waits for the promotion. The kubelet's own retries slow down.
@@ -46,7 +47,7 @@ func (NodeService) NodeGetCapabilities(context.Context, *csi.NodeGetCapabilities
 	r := &csi.NodeGetCapabilitiesResponse{}
 	for _, kind := range []csi.NodeServiceCapability_RPC_Type{
 		csi.NodeServiceCapability_RPC_STAGE_UNSTAGE_VOLUME, csi.NodeServiceCapability_RPC_GET_VOLUME_STATS, csi.NodeServiceCapability_RPC_EXPAND_VOLUME,
-		csi.NodeServiceCapability_RPC_VOLUME_CONDITION, csi.NodeServiceCapability_RPC_SINGLE_NODE_MULTI_WRITER,
+		csi.NodeServiceCapability_RPC_GET_VOLUME_HEALTH, csi.NodeServiceCapability_RPC_SINGLE_NODE_MULTI_WRITER,
 	} {
 		r.Capabilities = append(r.Capabilities, &csi.NodeServiceCapability{Type: &csi.NodeServiceCapability_Rpc{Rpc: &csi.NodeServiceCapability_RPC{Type: kind}}})
 	}
@@ -208,6 +209,11 @@ func (a *Agent) publish(ctx context.Context, q *csi.NodePublishVolumeRequest) er
 	case m != nil:
 		return nil
 	}
+	if q.VolumeCapability.AccessMode.Mode == csi.VolumeCapability_AccessMode_SINGLE_NODE_SINGLE_WRITER {
+		if err := a.refuseSecondPod(ctx, q.VolumeId, q.StagingTargetPath); err != nil {
+			return err
+		}
+	}
 	source := q.StagingTargetPath
 	if q.VolumeCapability.GetBlock() == nil {
 		err = os.MkdirAll(q.TargetPath, 0o750)
@@ -218,6 +224,28 @@ func (a *Agent) publish(ctx context.Context, q *csi.NodePublishVolumeRequest) er
 		return err
 	}
 	return a.mounter.Mount(source, q.TargetPath, "", options)
+}
+
+// refuseSecondPod returns an error if a staged volume is published on this node.
+func (a *Agent) refuseSecondPod(ctx context.Context, id, stagingPath string) error {
+	device, err := a.device(ctx, id)
+	if err != nil {
+		return err
+	}
+	staged, err := mountAt(stagingPath)
+	if err != nil {
+		return err
+	}
+	others, err := mountinfo.GetMounts(func(m *mountinfo.Info) (skip, stop bool) {
+		if staged != nil {
+			return m.Source != device || m.Mountpoint == staged.Mountpoint, false
+		}
+		return filepath.Base(m.Root) != filepath.Base(device) || !isRaw(m), false
+	})
+	if len(others) > 0 {
+		return status.Errorf(codes.FailedPrecondition, "%s is for one pod at a time, and is mounted at %q. End that pod", id, others[0].Mountpoint)
+	}
+	return err
 }
 
 func makeMountFile(path string) error {
@@ -257,12 +285,25 @@ func (a NodeService) NodeUnpublishVolume(ctx context.Context, q *csi.NodeUnpubli
 	return &csi.NodeUnpublishVolumeResponse{}, err
 }
 
-// published returns what the node has of a volume, and its mount at a path.
-func published(id, path string) (*volume.Copy, *mountinfo.Info, error) {
-	if err := cmp.Or(request.Needs("volume id", id), request.Needs("volume path", path)); err != nil {
-		return nil, nil, err
+// readyCopy returns what the node has of a volume that a pod may have.
+func readyCopy(id string) (*volume.Copy, error) {
+	if err := request.Needs("volume id", id); err != nil {
+		return nil, err
 	}
 	v, err := readyRecord(id)
+	if err != nil {
+		return nil, err
+	}
+	r, _ := running(id) // Without a daemon the volume is not up.
+	return describe(&volume.Copy{Record: v}, r), nil
+}
+
+// published returns what the node has of a volume, and its mount at a path.
+func published(id, path string) (*volume.Copy, *mountinfo.Info, error) {
+	if err := request.Needs("volume path", path); err != nil {
+		return nil, nil, err
+	}
+	c, err := readyCopy(id)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -272,8 +313,7 @@ func published(id, path string) (*volume.Copy, *mountinfo.Info, error) {
 	} else if m == nil {
 		return nil, nil, status.Errorf(codes.NotFound, "%s is not mounted at %q", id, path)
 	}
-	r, _ := running(id) // Without a daemon the volume is not up.
-	return describe(&volume.Copy{Record: v}, r), m, nil
+	return c, m, nil
 }
 
 // isRaw reports whether a mount is that of a device's node.
@@ -282,20 +322,32 @@ func isRaw(m *mountinfo.Info) bool {
 	return err == nil && !info.IsDir()
 }
 
-// NodeGetVolumeStats has the usage and the condition.
+// NodeGetVolumeStats has the usage.
 func (a NodeService) NodeGetVolumeStats(_ context.Context, q *csi.NodeGetVolumeStatsRequest) (*csi.NodeGetVolumeStatsResponse, error) {
 	c, m, err := published(q.VolumeId, q.VolumePath)
 	if err != nil {
 		return nil, err
 	}
-	trouble := c.Condition()
 	usage := []*csi.VolumeUsage{{Unit: csi.VolumeUsage_BYTES, Total: cmp.Or(c.Size, c.Record.Size)}}
 	if !isRaw(m) {
-		if usage, err = usageOf(q.VolumePath); err != nil {
-			trouble = cmp.Or(trouble, fmt.Sprintf("Its file system fails: %v.", err))
+		usage, err = usageOf(q.VolumePath)
+	}
+	return &csi.NodeGetVolumeStatsResponse{Usage: usage}, request.Later(err)
+}
+
+// NodeGetVolumeHealth has the condition. The kubelet also asks about a volume that it has failed to stage.
+func (a NodeService) NodeGetVolumeHealth(_ context.Context, q *csi.NodeGetVolumeHealthRequest) (*csi.NodeGetVolumeHealthResponse, error) {
+	c, err := readyCopy(q.VolumeId)
+	if err != nil {
+		return nil, err
+	}
+	level, text := c.Condition()
+	if m, _ := mountAt(q.VolumePublishPath); level != health.Critical && q.VolumePublishPath != "" && m != nil && !isRaw(m) {
+		if _, err := usageOf(m.Mountpoint); err != nil {
+			level, text = health.Critical, fmt.Sprintf("Its file system fails: %v.", err)
 		}
 	}
-	return &csi.NodeGetVolumeStatsResponse{Usage: usage, VolumeCondition: &csi.VolumeCondition{Abnormal: trouble != "", Message: cmp.Or(trouble, "All its copies are current.")}}, nil
+	return &csi.NodeGetVolumeHealthResponse{VolumeHealth: request.Health(q.VolumeId, level, text)}, nil
 }
 
 func usageOf(path string) ([]*csi.VolumeUsage, error) {

@@ -1,6 +1,7 @@
 // Package controller is the driver's part that knows the whole cluster. Package decide has its judgements.
 //
 //	sidecars --CSI--> service.go, create.go   make, grow and delete volumes
+//	                  list.go                 say what volumes there are, and how they are
 //	each second       watch.go                fail-over, by every controller; labels, events and repairs, by the leader
 //	                  steps.go                what both do to Secrets and agents; planner.go runs urbdadm
 //	                  survey.go               the agents' reports

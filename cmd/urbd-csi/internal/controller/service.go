@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
-	"strings"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
 	"google.golang.org/grpc/codes"
@@ -14,7 +12,6 @@ import (
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/decide"
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/request"
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
-	"github.com/urbd/urbd/internal/health"
 )
 
 // Service is CSI's controller service.
@@ -29,7 +26,8 @@ func (Service) ControllerGetCapabilities(context.Context, *csi.ControllerGetCapa
 	for _, kind := range []csi.ControllerServiceCapability_RPC_Type{
 		csi.ControllerServiceCapability_RPC_CREATE_DELETE_VOLUME, csi.ControllerServiceCapability_RPC_EXPAND_VOLUME,
 		csi.ControllerServiceCapability_RPC_LIST_VOLUMES, csi.ControllerServiceCapability_RPC_GET_VOLUME,
-		csi.ControllerServiceCapability_RPC_VOLUME_CONDITION, csi.ControllerServiceCapability_RPC_SINGLE_NODE_MULTI_WRITER,
+		csi.ControllerServiceCapability_RPC_GET_VOLUME_HEALTH, csi.ControllerServiceCapability_RPC_LIST_VOLUME_HEALTH,
+		csi.ControllerServiceCapability_RPC_SINGLE_NODE_MULTI_WRITER,
 	} {
 		r.Capabilities = append(r.Capabilities, &csi.ControllerServiceCapability{Type: &csi.ControllerServiceCapability_Rpc{Rpc: &csi.ControllerServiceCapability_RPC{Type: kind}}})
 	}
@@ -114,19 +112,27 @@ func (s Service) ControllerExpandVolume(ctx context.Context, q *csi.ControllerEx
 			return err
 		}
 		r.CapacityBytes, r.NodeExpansionRequired = max(size, v.Size), v.FS != ""
+		if size <= v.Size && notGrown(v, w) == nil { // The answer to an earlier call came too late.
+			return nil
+		}
 		if v, err = s.enlarge(ctx, v, w, size); err != nil {
 			return err
 		}
 		if err := s.apply(ctx, v, w); err != nil {
 			return fmt.Errorf("%s has not grown yet. Before Linux 6.16 a volume in use grows at its pod's next start: %w", v.ID, err)
 		}
-		for _, m := range v.Members {
-			if has := s.survey().Copy(m.Node, v.ID); m.Disk && (has == nil || has.Size < v.Size) {
-				return fmt.Errorf("%s has not grown on %s yet", v.ID, m.Node)
-			}
-		}
-		return nil
+		return notGrown(v, s.survey())
 	})
+}
+
+// notGrown names a disk that is not known to have the volume's size.
+func notGrown(v *volume.Volume, w decide.World) error {
+	for _, m := range v.Members {
+		if has := w.Copy(m.Node, v.ID); m.Disk && (has == nil || has.Size < v.Size) {
+			return fmt.Errorf("%s has not grown on %s yet", v.ID, m.Node)
+		}
+	}
+	return nil
 }
 
 // enlarge stores a size for which all disks have room.
@@ -189,39 +195,4 @@ func (s Service) ValidateVolumeCapabilities(ctx context.Context, q *csi.Validate
 		}
 	}
 	return &csi.ValidateVolumeCapabilitiesResponse{Confirmed: &csi.ValidateVolumeCapabilitiesResponse_Confirmed{VolumeCapabilities: q.VolumeCapabilities}}, nil
-}
-
-func conditionOf(v *volume.Volume, w decide.World) *csi.VolumeCondition {
-	level, text := decide.Condition(v, w)
-	return &csi.VolumeCondition{Abnormal: level != health.OK, Message: text}
-}
-
-// ControllerGetVolume has the condition of a volume.
-func (s Service) ControllerGetVolume(ctx context.Context, q *csi.ControllerGetVolumeRequest) (*csi.ControllerGetVolumeResponse, error) {
-	v, err := s.find(ctx, q.VolumeId)
-	if err != nil {
-		return nil, err
-	}
-	return &csi.ControllerGetVolumeResponse{Volume: describe(v), Status: &csi.ControllerGetVolumeResponse_VolumeStatus{VolumeCondition: conditionOf(v, s.survey())}}, nil
-}
-
-// ListVolumes has the conditions of all volumes. A token is the id of the last volume of its page.
-func (s Service) ListVolumes(ctx context.Context, q *csi.ListVolumesRequest) (*csi.ListVolumesResponse, error) {
-	if q.StartingToken != "" && !volume.IsID(q.StartingToken) {
-		return nil, status.Errorf(codes.Aborted, "%q is no token of this driver", q.StartingToken)
-	}
-	all, err := s.cluster.ReadVolumes(ctx, "")
-	if err != nil {
-		return nil, request.Later(err)
-	}
-	all = slices.DeleteFunc(all, func(v *volume.Volume) bool { return v.Phase != volume.Ready || v.ID <= q.StartingToken })
-	slices.SortFunc(all, func(a, b *volume.Volume) int { return strings.Compare(a.ID, b.ID) })
-	r, w := &csi.ListVolumesResponse{}, s.survey()
-	if most := int(q.MaxEntries); most > 0 && len(all) > most {
-		all, r.NextToken = all[:most], all[most-1].ID
-	}
-	for _, v := range all {
-		r.Entries = append(r.Entries, &csi.ListVolumesResponse_Entry{Volume: describe(v), Status: &csi.ListVolumesResponse_VolumeStatus{VolumeCondition: conditionOf(v, w)}})
-	}
-	return r, nil
 }

@@ -196,7 +196,7 @@ func (c *Cluster) DeletePod(ctx context.Context, p controller.Pod) error {
 // Tell adds an event to a claim.
 func (c *Cluster) Tell(ctx context.Context, claim controller.Claim, e controller.Event) error {
 	now := meta.Now()
-	event := &core.Event{ObjectMeta: meta.ObjectMeta{GenerateName: "urbd-csi-"}, Type: core.EventTypeNormal, Reason: e.Reason, Message: e.Message,
+	event := &core.Event{GenerateName: "urbd-csi-", Type: core.EventTypeNormal, Reason: e.Reason, Message: e.Message,
 		InvolvedObject: core.ObjectReference{APIVersion: "v1", Kind: "PersistentVolumeClaim", Namespace: claim.Namespace, Name: claim.Name, UID: types.UID(claim.UID)},
 		Source:         core.EventSource{Component: volume.Driver}, FirstTimestamp: now, LastTimestamp: now, Count: 1}
 	if e.IsWarning {

@@ -102,7 +102,7 @@ func TestADamagedSecretKeepsItsNumberAndSaysNothingElse(t *testing.T) {
 	good := volume.Volume{ID: volume.IDFor("data"), Number: 7, Generation: 3, Phase: volume.Deleting, Size: volume.Grain}
 	text, _ := json.Marshal(good)
 	secret := func(name, id string, text []byte) *volume.Volume {
-		return volumeOf(&core.Secret{ObjectMeta: meta.ObjectMeta{Name: name, Labels: map[string]string{secretLabel: id}}, Data: map[string][]byte{secretKey: text}})
+		return volumeOf(&core.Secret{Name: name, Labels: map[string]string{secretLabel: id}, Data: map[string][]byte{secretKey: text}})
 	}
 	if v := secret("volume-7", good.ID, text); v.Phase != volume.Deleting || secret("volume-07", good.ID, text) != nil || secret("7", good.ID, text) != nil {
 		t.Errorf("the name of a Secret is misread: %+v", v)
@@ -123,8 +123,8 @@ func TestWhichPodsMayMove(t *testing.T) {
 		"ended":     func(p *core.Pod) { p.Status.Phase = core.PodSucceeded },
 		"elsewhere": func(p *core.Pod) { p.Namespace = "other" },
 	} {
-		p := &core.Pod{ObjectMeta: meta.ObjectMeta{Namespace: "shop", Name: name, OwnerReferences: []meta.OwnerReference{{Controller: new(true)}}},
-			Spec: core.PodSpec{Volumes: []core.Volume{{}, {VolumeSource: core.VolumeSource{PersistentVolumeClaim: &core.PersistentVolumeClaimVolumeSource{ClaimName: "data"}}}}}}
+		p := &core.Pod{Namespace: "shop", Name: name, OwnerReferences: []meta.OwnerReference{{Controller: new(true)}},
+			Spec: core.PodSpec{Volumes: []core.Volume{{}, {PersistentVolumeClaim: &core.PersistentVolumeClaimVolumeSource{ClaimName: "data"}}}}}
 		change(p)
 		if cached, err := slim(p); err != nil || c.pods.Add(cached) != nil {
 			t.Fatal("the pod is not cached")

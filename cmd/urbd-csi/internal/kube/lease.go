@@ -60,7 +60,7 @@ func (l *lease) write(ctx context.Context, holder string) bool {
 	now := &coordination.Lease{}
 	q := l.leases.Put().Name(leaseName)
 	if err := l.leases.Get().Namespace(l.namespace).Resource("leases").Name(leaseName).Do(ctx).Into(now); apierrors.IsNotFound(err) {
-		now, q = &coordination.Lease{ObjectMeta: meta.ObjectMeta{Name: leaseName}}, l.leases.Post()
+		now, q = &coordination.Lease{Name: leaseName}, l.leases.Post()
 	} else if err != nil {
 		return false
 	}

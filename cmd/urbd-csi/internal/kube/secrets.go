@@ -69,7 +69,7 @@ func (c *Cluster) Store(ctx context.Context, v *volume.Volume) error {
 	if err != nil {
 		return err
 	}
-	s := &core.Secret{ObjectMeta: meta.ObjectMeta{Name: fmt.Sprint(secretPrefix, v.Number), Labels: map[string]string{secretLabel: v.ID}, ResourceVersion: v.Version},
+	s := &core.Secret{Name: fmt.Sprint(secretPrefix, v.Number), Labels: map[string]string{secretLabel: v.ID}, ResourceVersion: v.Version,
 		Data: map[string][]byte{secretKey: text}}
 	q := c.core.Post()
 	if v.Version != "" {

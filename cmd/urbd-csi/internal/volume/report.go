@@ -1,5 +1,7 @@
 package volume
 
+import "github.com/urbd/urbd/internal/health"
+
 // A Report is what an agent says of its node.
 type Report struct {
 	Host   string `json:"host"`
@@ -55,17 +57,17 @@ func (c *Copy) IsReady() bool { return c != nil && c.Record != nil && c.Record.P
 // IsQuorate reports whether the node is among most of the members. c may be nil.
 func (c *Copy) IsQuorate() bool { return c != nil && c.IsUp && c.HasQuorum }
 
-// Condition returns what is wrong with the volume as this node sees it, or "". c may be nil.
-func (c *Copy) Condition() string {
+// Condition says how the volume is, as this node sees it. c may be nil.
+func (c *Copy) Condition() (health.Level, string) {
 	switch {
 	case c == nil || !c.IsUp:
-		return "The volume is not up on this node, so its I/O waits."
+		return health.Critical, "The volume is not up on this node, so its I/O waits."
 	case !c.HasQuorum:
-		return "This node does not reach most of the volume's nodes, so its I/O waits."
+		return health.Critical, "This node does not reach most of the volume's nodes, so its I/O waits."
 	case !c.IsPrimary:
-		return "Another node has taken the volume over, so its I/O fails here."
+		return health.Critical, "Another node has taken the volume over, so its I/O fails here."
 	case c.HasFailed:
-		return "The disk of this node has failed, so the data come over the network."
+		return health.Warning, "The disk of this node has failed, so the data come over the network."
 	}
 	good := 0
 	if c.IsGood {
@@ -73,17 +75,17 @@ func (c *Copy) Condition() string {
 	}
 	for _, p := range c.Peers {
 		if !p.IsConnected {
-			return "One of the volume's nodes is away, and the loss of another one would stop its I/O."
+			return health.Warning, "One of the volume's nodes is away, and the loss of another one would stop its I/O."
 		}
 		if p.IsGood {
 			good++
 		}
 	}
 	if c.Witness != nil && !c.Witness.IsConnected {
-		return "The witness is away, and the loss of one of the volume's nodes would stop its I/O."
+		return health.Warning, "The witness is away, and the loss of one of the volume's nodes would stop its I/O."
 	}
 	if c.Record != nil && good < c.Record.Copies {
-		return "One of the volume's copies is not current."
+		return health.Warning, "One of the volume's copies is not current."
 	}
-	return ""
+	return health.OK, ""
 }

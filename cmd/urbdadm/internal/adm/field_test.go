@@ -55,14 +55,14 @@ func TestNewerTools(t *testing.T) {
 		"--max-peers 7 --bitmap-block-size 4096 -- --force create-md r0/0":  "urbdmeta 1 v09 /dev/vg/r0 internal create-md 7 --bitmap-block-size=4096 --force\n",
 		"create-md r0/0 --effective-size=1G":                                "urbdmeta 1 v09 /dev/vg/r0 internal create-md 1 --effective-size=1G --diskful-peers=1\n",
 		"create-md r0/0 --effective-size=1G --diskful-peers=2":              "urbdmeta 1 v09 /dev/vg/r0 internal create-md 1 --effective-size=1G --diskful-peers=2\n",
-		"dump-superblock r0/0":                                              "urbdmeta 1 v09 /dev/vg/r0 internal dump-superblock --output-format=json\n",
-		"dump-superblock r0/0 --output-format=hex":                          "urbdmeta 1 v09 /dev/vg/r0 internal dump-superblock --output-format=hex\n",
-		"repair-md r0/0 --tentative":                                        "urbdmeta 1 v09 /dev/vg/r0 internal repair-md --tentative\n",
-		"peer-role r0:beta":                                                 "urbdsetup peer-role r0 1\n",
-		"forget-peer r0:beta --force":                                       "urbdsetup forget-peer r0 1\n",
-		"disk-options r0/0 --bitmap=no":                                     "urbdsetup disk-options 1 --on-io-error=detach --bitmap=no\n",
-		"dump-md r0/0 --quiet":                                              "urbdmeta 1 v09 /dev/vg/r0 internal dump-md --quiet\n",
-		"sh-list-adjustable r0 --skip-disk":                                 "urbdsetup show r0\n",
+		"dump-superblock r0/0":                     "urbdmeta 1 v09 /dev/vg/r0 internal dump-superblock --output-format=json\n",
+		"dump-superblock r0/0 --output-format=hex": "urbdmeta 1 v09 /dev/vg/r0 internal dump-superblock --output-format=hex\n",
+		"repair-md r0/0 --tentative":               "urbdmeta 1 v09 /dev/vg/r0 internal repair-md --tentative\n",
+		"peer-role r0:beta":                        "urbdsetup peer-role r0 1\n",
+		"forget-peer r0:beta --force":              "urbdsetup forget-peer r0 1\n",
+		"disk-options r0/0 --bitmap=no":            "urbdsetup disk-options 1 --on-io-error=detach --bitmap=no\n",
+		"dump-md r0/0 --quiet":                     "urbdmeta 1 v09 /dev/vg/r0 internal dump-md --quiet\n",
+		"sh-list-adjustable r0 --skip-disk":        "urbdsetup show r0\n",
 	} {
 		argv0, log := fakeTools(t, "")
 		_, stderr, code := run(argv0, append([]string{"-c", "testdata/adjust.conf"}, strings.Fields(args)...)...)

@@ -65,8 +65,8 @@ func (a *app) find(arg string) (target, error) {
 	}
 	name, vol, hasVolume := strings.Cut(arg, "/")
 	name, peer, hasPeer := strings.Cut(name, ":")
-	t := target{name: arg, local: local{node: a.node}}
-	t.res = a.conf.Find(name)
+	t := target{name: arg, node: a.node,
+		res: a.conf.Find(name)}
 	if t.res == nil {
 		return t, failure("'%s' not defined in your config (for this host).", arg)
 	}

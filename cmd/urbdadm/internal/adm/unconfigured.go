@@ -90,5 +90,5 @@ func (a *app) isUnconfigured(name string) bool {
 
 // bareTarget is a resource of which only the name is known.
 func bareTarget(name string) target {
-	return target{local: local{res: &config.Resource{Name: name}}, name: name}
+	return target{res: &config.Resource{Name: name}, name: name}
 }

@@ -17,7 +17,7 @@ func (all byMinor) mustWait(x volume) bool {
 	if len(x.resource.Connections) == 0 { // There is no peer to synchronise with.
 		return false
 	}
-	for hops := 0; hops < 1<<10; hops++ {
+	for range 1 << 10 {
 		if x.device.Disk == nil || x.device.Info.DiskState == genl.Diskless || x.device.Disk.ResyncAfter < 0 {
 			return false
 		}

@@ -38,7 +38,7 @@ func newBundle(t *testing.T, h *host) *bundle {
 		return object{"destination": path, "source": path, "type": "bind", "options": []string{"rbind", "rprivate"}}
 	}
 	var all []string // A privileged container has every capability.
-	for _, name := range strings.Fields(h.Run("setpriv", "--list-caps")) {
+	for name := range strings.FieldsSeq(h.Run("setpriv", "--list-caps")) {
 		all = append(all, "CAP_"+strings.ToUpper(name))
 	}
 	spec, err := json.Marshal(object{

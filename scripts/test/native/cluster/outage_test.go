@@ -23,7 +23,7 @@ func limitLink(t *testing.T, n *native.Node) {
 	failed := n.Inside(func() {
 		var link netlink.Link
 		if link, err = netlink.LinkByName("eth0"); err == nil {
-			err = netlink.QdiscReplace(&netlink.Tbf{QdiscAttrs: netlink.QdiscAttrs{LinkIndex: link.Attrs().Index, Parent: netlink.HANDLE_ROOT},
+			err = netlink.QdiscReplace(&netlink.Tbf{LinkIndex: link.Attrs().Index, Parent: netlink.HANDLE_ROOT,
 				Rate: bytesPerSecond, Limit: bytesPerSecond / 50, Buffer: netlink.Xmittime(bytesPerSecond, burst)})
 		}
 	})

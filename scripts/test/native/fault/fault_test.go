@@ -120,7 +120,7 @@ func TestLine(t *testing.T) {
 			t.Errorf("%+v: %d of %d arrive, want %d", c.line, arrived, packets, c.arrive)
 		}
 	}
-	slow, begin := direction{Line: Line{MBit: 12}, rand: rand.New(rand.NewPCG(1, 1))}, time.Now()
+	slow, begin := direction{MBit: 12, rand: rand.New(rand.NewPCG(1, 1))}, time.Now()
 	for range 10 {
 		slow.pass(make([]byte, 1500))
 	}

@@ -59,7 +59,7 @@ func forEachStep(t *testing.T, measure func(t *testing.T, count int)) {
 	if steps == "" {
 		t.Skipf("a benchmark: %s=10,100,1000", stepsEnv)
 	}
-	for _, word := range strings.Split(steps, ",") {
+	for word := range strings.SplitSeq(steps, ",") {
 		count, err := strconv.Atoi(word)
 		if err != nil {
 			t.Fatalf("%s: %v", stepsEnv, err)
