@@ -85,13 +85,13 @@ class() {
 
 # writers NAME COUNT [CLASS]: a StatefulSet whose pods append a numbered record to a file each $PACE seconds. A record is
 # noted in $RIG/answered/POD, with its node, only after its flush has been answered. Two seconds after SIGTERM a pod writes
-# the file "last", and does not flush it.
+# the file "last", and does not flush it. Each claim has $CLAIM_SIZE.
 writers() {
 	mkdir -p "$RIG/answered"
 	kubectl apply -f - >/dev/null <<-END || fail "the StatefulSet $1"
 		{apiVersion: apps/v1, kind: StatefulSet, metadata: {name: $1}, spec: {
 		  replicas: $2, podManagementPolicy: Parallel, selector: {matchLabels: {app: $1}},
-		  volumeClaimTemplates: [{metadata: {name: data}, spec: {storageClassName: ${3:-urbd}, accessModes: [ReadWriteOnce], resources: {requests: {storage: 320Mi}}}}],
+		  volumeClaimTemplates: [{metadata: {name: data}, spec: {storageClassName: ${3:-urbd}, accessModes: [ReadWriteOnce], resources: {requests: {storage: ${CLAIM_SIZE:-320Mi}}}}}],
 		  template: {metadata: {labels: {app: $1}}, spec: {
 		    terminationGracePeriodSeconds: 1, tolerations: [{key: guest, operator: Exists}],
 		    containers: [{name: writer, image: "localhost/busybox:rig",
