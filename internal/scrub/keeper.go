@@ -160,6 +160,7 @@ func (k *Keeper) load(dir string) {
 	k.mu.Lock()
 	k.shelved, k.isLoaded = fileRecord{Stamps: record.Stamps}, true
 	merge(&k.shelved.Scrubs, record.Scrubs)
+	k.learning.stored = record.Latest
 	k.mu.Unlock()
 	k.Wake()
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/replication/checksum"
 )
@@ -40,6 +41,7 @@ type learning struct {
 	students map[uint32]*student // By volume.
 	lessons  map[pupil]*lesson   // What peers have asked for.
 	changed  chan struct{}       // It is closed when the keeper has a new view or record. It is nil while nobody waits.
+	stored   *control.Scrub      // The latest scrub of the daemon before this one, or nil.
 }
 
 // student surveys one disk, and then has its lacking regions learnt one after the other.
@@ -48,6 +50,7 @@ type student struct {
 	volume uint32
 	sums   Sums
 	begun  int64
+	missed *control.Scrub // The latest scrub when the student began, or nil.
 	cancel context.CancelFunc
 	ends   chan Lesson // The answers of the node that teaches.
 
@@ -71,7 +74,7 @@ func (k *Keeper) steerLearning(ctx context.Context, view *View) {
 	for _, v := range view.Volumes {
 		if v.Sums.Bytes > 0 && l.students[v.Number] == nil {
 			ctx, cancel := context.WithCancel(ctx)
-			s := &student{k: k, volume: v.Number, sums: v.Sums, begun: time.Now().Unix(), cancel: cancel, ends: make(chan Lesson, 1)}
+			s := &student{k: k, volume: v.Number, sums: v.Sums, begun: time.Now().Unix(), missed: k.known.Latest, cancel: cancel, ends: make(chan Lesson, 1)}
 			l.students[v.Number] = s
 			l.tasks.Go(func() { s.run(ctx) })
 		}
@@ -208,7 +211,7 @@ func (s *student) chance() (chance, <-chan struct{}) {
 		c.teacher = primary
 	}
 	last := k.known.Complete
-	c.isScrubbed = last != nil && last.Begun >= s.begun && (last.Checksums.Nodes&self != 0 || v.Disks == self)
+	c.isScrubbed = last != nil && s.isOlderThan(last) && (last.Checksums.Nodes&self != 0 || v.Disks == self)
 	isScrubbing := k.known.Latest.IsActive() && view.checkDisks() == nil && view.reaches(view.runner(k.known.Latest))
 	canCompare := v.Good&self != 0 && bits.OnesCount32(v.Good) > 1 && v.Good&^self&^view.Able == 0
 	c.isOpen = v.Bytes > 0 && (c.isScrubbed || canCompare && !isScrubbing)
@@ -216,6 +219,12 @@ func (s *student) chance() (chance, <-chan struct{}) {
 		k.learning.changed = make(chan struct{})
 	}
 	return c, k.learning.changed
+}
+
+// isOlderThan reports whether a scrub began after the student. Times are whole seconds, and a crash may take less.
+func (s *student) isOlderThan(scrub *control.Scrub) bool {
+	follows := func(earlier *control.Scrub) bool { return earlier == nil || scrub.ID > earlier.ID }
+	return scrub.Begun >= s.begun && follows(s.missed) && follows(s.k.learning.stored)
 }
 
 func (s *student) awaitChance(ctx context.Context) (chance, error) {

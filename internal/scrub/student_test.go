@@ -177,3 +177,17 @@ func TestRotIsMendedAndSavedApartFromARepair(t *testing.T) {
 		}
 	})
 }
+
+// A scrub from before the loss of the checksums spares no lesson, although it began in the same second.
+func TestAnEarlierScrubTeachesNothing(t *testing.T) {
+	const now = 1000
+	earlier, later := &control.Scrub{ID: now, Begun: now}, &control.Scrub{ID: now + 1, Begun: now}
+	for why, s := range map[string]*student{
+		"a new disk":   {k: &Keeper{}, begun: now, missed: earlier},
+		"a new daemon": {k: &Keeper{learning: learning{stored: earlier}}, begun: now},
+	} {
+		if s.isOlderThan(earlier) || !s.isOlderThan(later) {
+			t.Errorf("after %s the earlier scrub counts: %v, and the later one: %v", why, s.isOlderThan(earlier), s.isOlderThan(later))
+		}
+	}
+}
