@@ -37,7 +37,7 @@ func Survey(ctx context.Context, resource string, s *servicefile.Service) (set m
 			return known[name]
 		}
 		mentions := sync.OnceValue(func() map[string][]string {
-			path, _ := conn.GetManagerProperty("UnitPath") // It is printed as a list of JSON.
+			path, _ := conn.GetManagerPropertyContext(ctx, "UnitPath") // It is printed as a list of JSON.
 			var dirs []string
 			failed = errors.Join(failed, json.Unmarshal([]byte(path), &dirs))
 			return pullsInFiles(dirs)

@@ -33,7 +33,8 @@ type Node struct {
 	news    chan struct{} // closed when events came
 	events  *exec.Cmd
 	heard   objects
-	silence string // why no more events come
+	listed  chan struct{} // closed when heard has the daemon's first state
+	silence string        // why no more events come
 	watcher func(*Status)
 }
 
@@ -172,8 +173,9 @@ func (n *Node) follow() {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.events, n.heard, n.silence = c, objects{}, ""
-	go n.read(c, out)
+	listed := make(chan struct{})
+	n.events, n.heard, n.silence, n.listed = c, objects{}, "", listed
+	go n.read(c, out, sync.OnceFunc(func() { close(listed) }))
 }
 
 // enter starts c on n.
@@ -184,11 +186,15 @@ func (n *Node) enter(c *exec.Cmd) (err error) {
 	return err
 }
 
-// read takes the events of one daemon, until it ends.
-func (n *Node) read(c *exec.Cmd, out io.Reader) {
+// read takes the events of one daemon, until it ends. It calls listed when it has the first state whole, or never will.
+func (n *Node) read(c *exec.Cmd, out io.Reader, listed func()) {
+	defer listed()
 	s := bufio.NewScanner(out)
 	for s.Scan() {
 		n.tell(c, func() { n.heard.take(s.Text()) })
+		if s.Text() == "exists -" {
+			listed()
+		}
 	}
 	err := c.Wait()
 	n.tell(c, func() { n.silence = fmt.Sprintf("events2 ended: %v", err) })
@@ -226,8 +232,14 @@ func (n *Node) tellWatcher() {
 	}
 }
 
-// Status is what the events so far say of r0.
+// Status is what the events so far say of r0. It waits for those with which a new daemon begins.
 func (n *Node) Status() *Status {
+	n.mu.Lock()
+	listed := n.listed
+	n.mu.Unlock()
+	if listed != nil {
+		<-listed
+	}
 	s, _, _ := n.look()
 	return s
 }
