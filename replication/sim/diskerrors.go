@@ -102,12 +102,12 @@ func (v *Volume) noteResyncEnd(cause state.Cause) {
 	}
 }
 
-// detachAfterFailedResync detaches each disk that an error under pass_on has kept from becoming good. Its resync is
-// repeated when it is attached again.
+// detachAfterFailedResync detaches each disk that an error has kept from becoming good: one under pass_on, or one of a
+// source whose peers do not ask again for a bad sector. Its resync is repeated when it is attached again.
 func (s *saga) detachAfterFailedResync() {
 	for _, n := range s.Nodes {
 		for _, v := range n.vols {
-			if s.passesOn() && v.resyncFailed && n.Core != nil && v.Disk() == state.Inconsistent {
+			if (s.passesOn() || !s.mendsBadSectors) && v.resyncFailed && n.Core != nil && v.Disk() == state.Inconsistent {
 				s.Cover["detached after a failed resync"]++
 				v.resyncFailed = false
 				s.Try(n, replication.Command{Kind: replication.CmdDetach, Vol: int(v.num), Force: true})

@@ -1,6 +1,10 @@
 package sim
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/urbd/urbd/replication/state"
+)
 
 // knownFault is a way to lose or misread data that a cluster without a record does not prevent. docs/internals/cluster.md lists
 // these faults. Lives and the sweep take the steps that lead to them, recognise each fault by its cause, and count it
@@ -71,12 +75,14 @@ func (s *saga) goesOnWithOldData(v *Volume, op *operation) bool {
 }
 
 // voterForgot reports whether a Primary has a voter that also voted for the last answered write, has been
-// restarted since, and has no attached disk that could remind it of that write's generation. Among kernels no restart
-// is needed, because their packets cannot tell a Primary what a voter remembers.
+// restarted since, and has no attached disk that could remind it of that write's generation. An Inconsistent disk
+// cannot, because it takes the data of any source. Among kernels no restart is needed, because their packets cannot tell a
+// Primary what a voter remembers.
 func (s *saga) voterForgot(v *Volume) bool {
 	for o := range s.votersOf(v) {
 		life, voted := s.voted[v.num][o]
-		if voted && (life != o.life || s.areKernels()) && (o.Core == nil || !s.descent.good(o.vols[v.num])) {
+		theirs := o.vols[v.num]
+		if voted && (life != o.life || s.areKernels()) && (o.Core == nil || !s.descent.good(theirs) || theirs.Disk() == state.Inconsistent) {
 			return true
 		}
 	}
