@@ -188,7 +188,8 @@ func controllerCommand(flags *flag.FlagSet) func(context.Context) error {
 			return err
 		}
 		log := newLog()
-		return runController(ctx, controller.New(o, cluster, log), *socket, log, func(ctx context.Context, lead func(context.Context)) { cluster.Compete(ctx, self, lead) })
+		c := controller.New(o, cluster, log)
+		return runController(ctx, c, *socket, log, func(ctx context.Context, lead func(context.Context)) { cluster.Compete(ctx, self, c.Reach, lead) })
 	}
 }
 

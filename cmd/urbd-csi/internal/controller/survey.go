@@ -62,6 +62,16 @@ func (c *Controller) world() decide.World {
 	return w
 }
 
+// Reach counts the agents that answer.
+func (c *Controller) Reach() (agents int) {
+	for _, n := range c.world() {
+		if n.Report != nil {
+			agents++
+		}
+	}
+	return agents
+}
+
 // survey asks the agents anew. It does not wait for those that were silent the last time, which the rounds go on asking.
 func (c *Controller) survey() decide.World {
 	var all sync.WaitGroup

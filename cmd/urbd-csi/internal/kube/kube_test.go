@@ -33,6 +33,7 @@ type leaseServer struct {
 type candidate struct {
 	server       *leaseServer
 	isCut, leads atomic.Bool
+	silent       atomic.Int32 // So many of five agents do not answer.
 	stop         context.CancelFunc
 }
 
@@ -69,7 +70,7 @@ func TestOneControllerLeadsAtATime(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			go cluster.Compete(ctx, name, func(term context.Context) {
+			go cluster.Compete(ctx, name, func() int { return 5 - int(c.silent.Load()) }, func(term context.Context) {
 				c.leads.Store(true)
 				context.AfterFunc(term, func() { c.leads.Store(false) })
 			})
@@ -93,6 +94,22 @@ func TestOneControllerLeadsAtATime(t *testing.T) {
 		expectAfter(leaseDuration+3*leasePeriod, b)
 		a.isCut.Store(false)
 		expectAfter(time.Minute, b)
+
+		// A node dies, and the leader notices that first. Then the leader is cut off from all other nodes.
+		b.silent.Store(1)
+		expectAfter(leasePeriod, b)
+		a.silent.Store(1)
+		expectAfter(time.Minute, b)
+		b.silent.Store(4)
+		time.Sleep(reachPatience + 3*leasePeriod) // Both may lead for one period.
+		if synctest.Wait(); b.leads.Load() {
+			t.Fatal("the one that hears a single agent still leads")
+		}
+		expectAfter(time.Minute, a)
+		b.silent.Store(0)
+		time.Sleep(reachPatience + 3*leasePeriod)
+		expectAfter(time.Minute, b)
+
 		b.stop()
 		expectAfter(2*leasePeriod, a)
 	})

@@ -2,6 +2,7 @@ package kube
 
 import (
 	"context"
+	"strconv"
 	"time"
 
 	coordination "k8s.io/api/coordination/v1"
@@ -17,13 +18,17 @@ const (
 	leaseDuration = 15 * time.Second
 	leaseDeadline = 10 * time.Second
 	leasePeriod   = 2 * time.Second
+	// reachAnnotation says how many agents the holder hears. A controller that has heard more for reachPatience takes the Lease.
+	reachAnnotation = "urbd.github.io/agents"
+	reachPatience   = 5 * time.Second
 )
 
-// Compete calls lead for each term in which this process holds the Lease, until ctx ends. lead must not wait.
+// Compete calls lead for each term in which this process holds the Lease, until ctx ends. lead must not wait. reach counts the
+// agents that answer, because a node may be cut off from the other nodes and still reach the API server.
 //
 // Two leaders would only be in each other's way: a Secret is replaced by its version, and a node refuses an old record.
-func (c *Cluster) Compete(ctx context.Context, self string, lead func(term context.Context)) {
-	l := &lease{Cluster: c, self: self}
+func (c *Cluster) Compete(ctx context.Context, self string, reach func() int, lead func(term context.Context)) {
+	l := &lease{Cluster: c, self: self, reach: reach}
 	for ; ctx.Err() == nil; _ = pause.For(ctx, leasePeriod) {
 		if asked := time.Now(); l.write(ctx, self) {
 			l.hold(ctx, asked, lead)
@@ -33,9 +38,12 @@ func (c *Cluster) Compete(ctx context.Context, self string, lead func(term conte
 
 type lease struct {
 	*Cluster
-	self    string
-	version string // The Lease has had it since seen, by our own clock.
-	seen    time.Time
+	self       string
+	reach      func() int
+	version    string // The Lease has had it since seen, by our own clock.
+	seen       time.Time
+	matched    time.Time // The holder has heard fewer agents than we do since then.
+	isAnothers bool
 }
 
 func (l *lease) hold(ctx context.Context, since time.Time, lead func(context.Context)) {
@@ -46,6 +54,8 @@ func (l *lease) hold(ctx context.Context, since time.Time, lead func(context.Con
 	for lead(term); pause.For(term, leasePeriod) == nil; {
 		if asked := time.Now(); l.write(term, l.self) {
 			deadline.Reset(time.Until(asked.Add(leaseDeadline)))
+		} else if l.isAnothers {
+			return
 		}
 	}
 	if ctx.Err() != nil {
@@ -67,9 +77,16 @@ func (l *lease) write(ctx context.Context, holder string) bool {
 	if now.ResourceVersion != l.version {
 		l.version, l.seen = now.ResourceVersion, time.Now()
 	}
-	if has := now.Spec.HolderIdentity; has != nil && *has != "" && *has != l.self && time.Since(l.seen) < leaseDuration {
+	has, reach := now.Spec.HolderIdentity, l.reach()
+	theirs, _ := strconv.Atoi(now.Annotations[reachAnnotation]) // Without a number it is 0.
+	isHeld := has != nil && *has != "" && *has != l.self
+	if !isHeld || theirs >= reach || l.matched.IsZero() {
+		l.matched = time.Now()
+	}
+	if l.isAnothers = isHeld && time.Since(l.seen) < leaseDuration && time.Since(l.matched) < reachPatience; l.isAnothers {
 		return false
 	}
+	meta.SetMetaDataAnnotation(&now.ObjectMeta, reachAnnotation, strconv.Itoa(reach))
 	now.Spec = coordination.LeaseSpec{HolderIdentity: &holder, LeaseDurationSeconds: new(int32(leaseDuration / time.Second)), RenewTime: new(meta.NowMicro())}
 	return q.Namespace(l.namespace).Resource("leases").Body(now).Do(ctx).Error() == nil
 }
