@@ -58,7 +58,7 @@ func (r *resource) forgetRefusedReads() {
 	r.refusedIO.blindUntil = nil
 }
 
-// forgetFileSystems is called when no file system can be using the volumes, because they are closed or cannot be read.
+// forgetFileSystems is called when the volumes are closed, cannot be read, or are open for a program to write.
 func (r *resource) forgetFileSystems() {
 	if users := r.n.tracker(); users != nil {
 		users.ForgetFileSystems(r.deviceIDs())
@@ -87,10 +87,15 @@ func (r *resource) refuseBlindWriter(minor uint32) control.Result {
 		"mount it, or run 'urbdadm primary %s' and look at it again", blind[0].number, r.name())
 }
 
-// isUsedByFileSystem reports whether the kernel has read a file system on a minor, and no program is seen to write there.
+// isUsedByFileSystem reports whether the kernel has read a file system on a minor since a program was last seen to write
+// there. The program's open may be heard of when the program has ended, and must not pass for the file system's then.
 func (r *resource) isUsedByFileSystem(minor uint32) bool {
 	users, use := r.n.tracker(), r.n.uses([]*resource{r})[minor]
-	return users != nil && users.HasFileSystem(int(minor)) && !(use.Descriptor && use.Writable)
+	if use.Descriptor && use.Writable {
+		r.forgetFileSystems()
+		return false
+	}
+	return users != nil && users.HasFileSystem(int(minor))
 }
 
 // beginsWithZeroes reports whether a volume is as blank as it has looked, so that a new one can be formatted.
