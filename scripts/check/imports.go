@@ -19,6 +19,7 @@ type rule struct {
 var rules = []rule{
 	{dir: "replication/unit", pure: true},
 	{dir: "internal/digests", pure: true},
+	{dir: "internal/release", pure: true},
 	{dir: "replication/look", allow: []string{"replication/unit"}, pure: true},
 	{dir: "replication/engine/grains", pure: true},
 	{dir: "replication/checksum", allow: []string{"github.com/zeebo/xxh3"}, pure: true},
@@ -143,12 +144,12 @@ const (
 // not pure may import them.
 var chores = []string{
 	"internal/atomicfile", "internal/folders", "internal/pattern", "internal/pause", "internal/proc/procfs", "internal/prose",
-	"internal/stored", "internal/textfile", "internal/unixsock",
+	"internal/release", "internal/stored", "internal/textfile", "internal/unixsock",
 }
 
 var pureParts = []string{
 	"replication/unit", "replication/state", "replication/uuid", "replication/bitmap",
-	"replication/actlog", "replication/md", "replication/internal/...",
+	"replication/actlog", "replication/md", "replication/internal/...", "internal/release",
 }
 
 // toolParts are what the part of a feature that runs in a tool is made of. It reaches the daemon through its socket only.
