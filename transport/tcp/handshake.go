@@ -151,6 +151,9 @@ func (p *Params) agree(f *wire.Features) (wire.Level, error) {
 			p.MinVersion, p.MaxVersion, f.ProtocolMin, high)
 	}
 	l := wire.Level{Version: min(p.MaxVersion, high), Features: p.Features & f.Flags}
+	if f.Flags&wire.FFStanding == 0 {
+		l.Features &= wire.FeaturesOfDRBD
+	}
 	if l.Has(wire.FFPair) {
 		l.Version = min(l.Version, level84)
 	}
@@ -160,7 +163,7 @@ func (p *Params) agree(f *wire.Features) (wire.Level, error) {
 	may84 := p.Features&wire.FFStanding != 0 && p.Connections <= 1 && max(p.MinVersion, f.ProtocolMin) <= level84
 	switch {
 	case l.Version > level84 && l.Version < level118 && may84:
-		p.MaxVersion, p.Features = level84, p.Features&features84
+		p.MaxVersion, p.Features = level84, p.Features&(features84|wire.FFStanding)
 		return l, fmt.Errorf("peer supports %d-%d, and I none of %d-%d: offering %d at most", f.ProtocolMin, high, level84+1, level118-1, level84)
 	case l.Version > level84 && l.Version < level118:
 		return l, refuse(ErrDialects, "incompatible DRBD dialects: I support %d-%d without %d-%d, peer supports %d-%d",
@@ -170,7 +173,7 @@ func (p *Params) agree(f *wire.Features) (wire.Level, error) {
 			f.ProtocolMin, high)
 	case l.Version >= level110 && (f.Sender != uint32(p.PeerNodeID) || f.Receiver != uint32(p.NodeID)):
 		if may84 && l.Has(wire.FFStanding) { // a pair that was set up where node-ids did not count
-			p.MaxVersion, p.Features = level84, p.Features&features84
+			p.MaxVersion, p.Features = level84, p.Features&(features84|wire.FFStanding)
 		}
 		return l, fmt.Errorf("peer presented a node_id of %d and expects %d, instead of %d and %d",
 			f.Sender, f.Receiver, p.PeerNodeID, p.NodeID)

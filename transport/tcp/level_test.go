@@ -60,3 +60,15 @@ func TestPeerBefore04(t *testing.T) {
 		}
 	}
 }
+
+// DRBD 9.3.5 announces bit 12, which is FFGuesses to us, and its successors will announce more.
+func TestPrivateBitsCountOnlyWithUrbd(t *testing.T) {
+	const ofDRBD = wire.Features84 | wire.FF2PCV2
+	for _, theirs := range []uint32{0x17ff, 0x97ff, ^uint32(wire.FFStanding)} {
+		p := Params{MinVersion: 100, MaxVersion: 124, Features: ofDRBD | ^uint32(wire.FeaturesOfDRBD), NodeID: 1, PeerNodeID: 2}
+		l, err := p.agree(&wire.Features{ProtocolMin: 118, ProtocolMax: 125, Flags: theirs, Sender: 2, Receiver: 1})
+		if err != nil || l.Version != 124 || l.Features != ofDRBD {
+			t.Errorf("a peer with the flags %#x: level %d, features %#x, %v", theirs, l.Version, l.Features, err)
+		}
+	}
+}

@@ -77,6 +77,9 @@ const (
 
 	// Features84 is what the 8.4.11 kernel offers.
 	Features84 = FFTrim | FFThinResync | FFWSame | FFWZeroes
+
+	// FeaturesOfDRBD are the bits above that have DRBD's meaning. A kernel that sets any other bit means something else by it.
+	FeaturesOfDRBD = FFReconcileReconnect<<1 - 1
 )
 
 // Bounds of what a peer may send, in bytes.
