@@ -13,17 +13,27 @@ const (
 	Release02 = "32a18c2"
 	Release03 = "7250e22c"
 	Release04 = "9bcac146"
+	Release05 = "bec63c9d"
 )
 
 // Releases lists them, the oldest first. CHANGELOG.md has their names. This tree has to open what any of them has stored.
-var Releases = []string{Release01, Release02, Release03, Release04}
+var Releases = []string{Release01, Release02, Release03, Release04, Release05}
 
 // Upgradable are the releases that this tree has to run beside, take over from, and hand back to.
-var Upgradable = Releases[3:]
+var Upgradable = Releases[4:]
 
 // HasCommit tells whether the checkout has a commit: a shallow one may not.
 func HasCommit(commit string) bool {
 	return exec.Command("git", "cat-file", "-e", commit+"^{commit}").Run() == nil
+}
+
+// NeedsReleases reports whether a checkout that lacks the commit of a release fails its tests, as it does under CI.
+// Elsewhere those tests are skipped.
+func NeedsReleases() bool { return os.Getenv("CI") != "" }
+
+// MissingRelease says what to do about a checkout that lacks the commit of a release.
+func MissingRelease(commit string) error {
+	return fmt.Errorf("this checkout does not have the commit %s, so that release cannot be built. Run 'git fetch --unshallow'", commit)
 }
 
 // BuildDaemon builds the daemon of a commit.

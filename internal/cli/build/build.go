@@ -9,10 +9,10 @@ import (
 )
 
 // Current is the name of the release that this tree is, or is going to be. The Makefile reads this line.
-const Current = "0.5"
+const Current = "0.6"
 
 // earlier has the names of the releases whose programs call themselves by their commit.
-var earlier = map[string]string{"de80b0e": "0.1", "32a18c2": "0.2", "7250e22": "0.3", "9bcac14": "0.4"}
+var earlier = map[string]string{"de80b0e": "0.1", "32a18c2": "0.2", "7250e22": "0.3", "9bcac14": "0.4", "bec63c9": "0.5"}
 
 // Version returns given, which is what the Makefile has passed to the linker. go install passes nothing. The
 // version is then the tag that the go command has recorded, or else Current and the commit.

@@ -14,7 +14,10 @@ func Release(t testing.TB, commit string) string {
 	t.Helper()
 	NeedCell(t)
 	if !gotool.HasCommit(commit) {
-		t.Skip("this checkout does not have the commit of the release " + commit)
+		if gotool.NeedsReleases() {
+			t.Fatal(gotool.MissingRelease(commit))
+		}
+		t.Skip(gotool.MissingRelease(commit))
 	}
 	dir := filepath.Join(cellDir, "release-"+commit)
 	if _, err := os.Stat(dir); err == nil {

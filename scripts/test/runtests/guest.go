@@ -28,10 +28,13 @@ func guest(t *tally, free *os.File) error {
 	args := []string{"run", "./scripts/test/guesttest", "-json", "-timeout", hungGuest, "-skip", longTests}
 	var released []string // their daemons are upgraded, and taken back to, below a mounted file system
 	for _, commit := range gotool.Upgradable {
-		if gotool.HasCommit(commit) {
+		switch {
+		case gotool.HasCommit(commit):
 			released = append(released, commit)
-		} else {
-			t.warn("NO UPGRADE FROM A RELEASED VERSION: this checkout does not have the commit " + commit)
+		case gotool.NeedsReleases():
+			return gotool.MissingRelease(commit)
+		default:
+			t.warn("NO UPGRADE FROM A RELEASED VERSION: " + gotool.MissingRelease(commit).Error())
 		}
 	}
 	args = append(args, "-released", strings.Join(released, ","))

@@ -21,7 +21,7 @@ func versionIn(dir string) version {
 	return version{filepath.Join(dir, "urbd"), filepath.Join(dir, "urbdadm")}
 }
 
-// Each release since 0.4 and this tree open what the other has stored, and work in one cluster.
+// The last release and this tree open what the other has stored, and work in one cluster.
 func TestStoredByRelease(t *testing.T) {
 	for _, commit := range gotool.Upgradable {
 		t.Run(commit, func(t *testing.T) {
