@@ -251,19 +251,17 @@ func (q *request) decoded(err error) Result {
 
 // decodeResult tells what DRBD has a code for from what is no message at all.
 func decodeResult(err error) (Result, error) {
-	var (
-		field     *genl.AttrError
-		mandatory *genl.MandatoryError
-		invariant *genl.InvariantError
-	)
+	field, isField := errors.AsType[*genl.AttrError](err)
+	_, isMandatory := errors.AsType[*genl.MandatoryError](err)
+	_, isInvariant := errors.AsType[*genl.InvariantError](err)
 	switch {
 	case err == nil:
 		return OK(), nil
-	case errors.As(err, &mandatory):
+	case isMandatory:
 		return Fail(genl.ErrMandatoryTag, "%v", err), nil
-	case errors.As(err, &invariant):
+	case isInvariant:
 		return Fail(genl.ErrInvalidRequest, "%v", err), nil
-	case errors.As(err, &field) && field.Field != "":
+	case isField && field.Field != "":
 		return Fail(genl.ErrMandatoryTag, "%v", err), nil
 	}
 	return Fail(genl.ErrMandatoryTag, "%v", err), err

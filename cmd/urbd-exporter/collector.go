@@ -49,8 +49,7 @@ func (s sender) daemon() error {
 		s.resource(&t.Resources[i])
 	}
 	err = daemon.Dump(genl.NewMessage(genl.CmdGetLatencies, genl.NoMinor, 0), s.latency)
-	var refused *netlink.Error
-	if errors.As(err, &refused) && refused.Errno == unix.EOPNOTSUPP {
+	if refused, ok := errors.AsType[*netlink.Error](err); ok && refused.Errno == unix.EOPNOTSUPP {
 		return nil // a daemon from before there were any
 	}
 	return err

@@ -23,7 +23,7 @@ func (d *daemon) enter(ctl *control.Control) (lock *os.File, taken *netlink.Port
 		return nil, nil, err
 	}
 	err = d.listen(ctl)
-	if errors.As(err, &taken) && taken.Stranger() {
+	if taken, ok := errors.AsType[*netlink.PortTaken](err); ok && taken.Stranger() {
 		return lock, taken, nil
 	}
 	if err != nil {
@@ -86,7 +86,7 @@ func (d *daemon) outlast(ctx context.Context, ctl *control.Control, taken *netli
 			d.log.Info().Msg("the admin port is free: in reach again")
 			return nil
 		}
-		if errors.As(err, &taken) && taken.PID != 0 && !taken.Stranger() {
+		if taken, ok := errors.AsType[*netlink.PortTaken](err); ok && taken.PID != 0 && !taken.Stranger() {
 			return err // another daemon; one who ends just now cannot be seen
 		}
 	}

@@ -24,10 +24,10 @@ func (c *call) createMD() error {
 		return err
 	}
 	old, err := c.find()
-	var bad *md.Error
-	var other *lastknown.UUIDError
+	bad, isBad := errors.AsType[*md.Error](err)
+	_, isOther := errors.AsType[*lastknown.UUIDError](err)
 	switch {
-	case errors.As(err, &bad) && bad.Problem == md.Shrunk:
+	case isBad && bad.Problem == md.Shrunk:
 		fmt.Fprintln(c.stderr, bad.Detail)
 		if !c.confirmed("Do you want to give up what was cut off?") {
 			return c.cancelled()
@@ -39,7 +39,7 @@ func (c *call) createMD() error {
 			return c.cancelled()
 		}
 		old = nil
-	case errors.As(err, &bad), errors.As(err, &other):
+	case isBad, isOther:
 		old = nil
 	case err != nil:
 		return err
@@ -112,8 +112,7 @@ func (c *call) maxPeers() (uint32, error) {
 
 // tooSmall words the refusal of a device as drbdmeta does.
 func (c *call) tooSmall(err error) error {
-	var bad *md.Error
-	if !errors.As(err, &bad) || bad.Problem != md.TooSmall {
+	if bad, ok := errors.AsType[*md.Error](err); !ok || bad.Problem != md.TooSmall {
 		return fail(exitBadInput, refusal.Because("%v", err).
 			Then("Correct the options of create-md. 'urbdmeta --help' explains them."))
 	}

@@ -47,9 +47,9 @@ func (c *call) find() (*mdfile.File, error) {
 // sure is find for a command that has to know whose meta data they are.
 func (c *call) sure() (*mdfile.File, error) {
 	f, err := c.find()
-	var other *lastknown.UUIDError
+	other, isOther := errors.AsType[*lastknown.UUIDError](err)
 	switch {
-	case !errors.As(err, &other):
+	case !isOther:
 		return f, err
 	case c.opt.force:
 		return f, nil
@@ -90,11 +90,11 @@ func (c *call) wipeOverlapped(l md.Layout) error {
 // while nobody used it, and notes where they are.
 func (c *call) checkResize() error {
 	f, err := c.load()
-	var bad *md.Error
+	bad, isBad := errors.AsType[*md.Error](err)
 	switch {
 	case err == nil:
 		c.note(f)
-	case errors.As(err, &bad) && bad.Problem != md.Shrunk && bad.Problem != md.UnknownFeature:
+	case isBad && bad.Problem != md.Shrunk && bad.Problem != md.UnknownFeature:
 		return fail(exitFailed, refusal.Because("no suitable meta data found :(").
 			Then("Check that %s is the right disk. Only if it is new, or another node has good data, run: %s", c.device, c.commandFor("create-md")))
 	}

@@ -96,15 +96,13 @@ func (e *env) main() int {
 
 // printCause prints an error in the words of drbdmeta, and returns the exit code for it.
 func (e *env) printCause(err error) int {
-	var exit *exitError
-	var bad *md.Error
-	switch {
-	case errors.As(err, &exit):
+	if exit, ok := errors.AsType[*exitError](err); ok {
 		if !exit.printed {
 			fmt.Fprintln(e.stderr, exit)
 		}
 		return exit.code
-	case errors.As(err, &bad):
+	}
+	if bad, ok := errors.AsType[*md.Error](err); ok {
 		return e.refused(bad)
 	}
 	fmt.Fprintln(e.stderr, err)

@@ -19,14 +19,14 @@ func (c *call) applyAL() error {
 		return err
 	}
 	applied, err := f.ApplyAL()
-	var corrupt *actlog.CorruptError
+	_, isCorrupt := errors.AsType[*actlog.CorruptError](err)
 	switch {
 	case errors.Is(err, actlog.ErrNoTransaction):
 		return fail(exitFailed, refusal.Because("No usable activity log found: which blocks were being written is not known.\n"+
 			"The other meta data are good. dump-md --force and restore-md give them a new log;\n"+
 			"afterwards verify the data with the peer.").
 			Then("Begin with: %s", c.commandFor("dump-md --force")))
-	case errors.As(err, &corrupt):
+	case isCorrupt:
 		return fail(exitApplyAL, refusal.Because("%v", err).
 			Then("The activity log is damaged, so nobody knows which blocks were being written. If another node has good data, run '%s' and let it resynchronise this disk.", c.commandFor("create-md")))
 	case err != nil:

@@ -53,8 +53,8 @@ func (c *call) jsonSuperblock(block []byte, at uint64) error {
 	if err == nil {
 		_, err = sb.CheckPlace(c.placement, c.dev.size)
 	}
-	var bad *md.Error
-	if errors.As(err, &bad) {
+	bad, isBad := errors.AsType[*md.Error](err)
+	if isBad {
 		valid = "NO_VALID_MD_FOUND"
 	}
 	j := jsonPrinter{bufio.NewWriter(c.stdout)}

@@ -34,7 +34,7 @@ func (r *resource) followLastClose(ctx context.Context) (done bool) {
 	}
 	before := r.activityCount()
 	if err := r.checkDevicesIdle(ctx); err != nil {
-		if lost := (*ublk.UnwrittenError)(nil); errors.As(err, &lost) {
+		if _, ok := errors.AsType[*ublk.UnwrittenError](err); ok {
 			r.log.Error().Err(err).Msg("a program closed the device without fsync, and was not told")
 		}
 		return false

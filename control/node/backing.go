@@ -98,7 +98,7 @@ func (r *resource) openDisk(v *volume, c *control.DiskConf, p bind.Place) *opene
 // because only the core's answer says whether the core has taken the disk.
 func (r *resource) attachOpened(ctx context.Context, v *volume, o *openedDisk) control.Result {
 	c, b, admission, err := o.conf, o.backing, o.admission, o.err
-	if flush := (*bind.FlushError)(nil); errors.As(err, &flush) {
+	if _, ok := errors.AsType[*bind.FlushError](err); ok {
 		r.command(ctx, &replication.Command{Kind: replication.CmdFlushFailed, Vol: int(v.number)})
 	}
 	if err != nil {
@@ -165,7 +165,7 @@ func openFailed(err error) control.Result {
 	if wrong, ok := errors.AsType[*knowndisks.Refusal](err); ok {
 		return refuseWrongDisk(wrong)
 	}
-	var bad *md.Error
+	bad, isBad := errors.AsType[*md.Error](err)
 	pick := func(data, meta genl.RetCode) genl.RetCode {
 		if _, ok := errors.AsType[*bind.MetaError](err); ok {
 			return meta
@@ -173,7 +173,7 @@ func openFailed(err error) control.Result {
 		return data
 	}
 	switch {
-	case errors.As(err, &bad):
+	case isBad:
 		res := control.Fail(genl.RetCode(bad.Code()), "%v", err)
 		if res.Code == genl.ErrMDInvalid {
 			res.Cause = state.CauseUnusableMetaData

@@ -147,15 +147,15 @@ func (r *resource) whatIOWaitsFor(v *volume) string {
 // refusedDemotion turns an error of claimDevices into a refusal. The refusal names each user of the device
 // on a line of its own, in DRBD's words, or says why the page cache could not be written.
 func (r *resource) refusedDemotion(err error) control.Result {
-	var busy *ublk.BusyError
-	var lost *ublk.UnwrittenError
-	var stalled *stalledError
+	busy, isBusy := errors.AsType[*ublk.BusyError](err)
+	_, isUnwritten := errors.AsType[*ublk.UnwrittenError](err)
+	_, isStalled := errors.AsType[*stalledError](err)
 	switch {
-	case errors.As(err, &stalled), errors.Is(err, errSlow):
+	case isStalled, errors.Is(err, errSlow):
 		return control.Fail(genl.SSTimeout, "%v. Nothing was changed", err)
-	case errors.As(err, &lost):
+	case isUnwritten:
 		return control.Fail(genl.SSInterrupted, "%v. Write it again, or repeat the command to go on without it", err)
-	case !errors.As(err, &busy):
+	case !isBusy:
 		return control.Fail(genl.SSDeviceInUse, "%v", err)
 	}
 	res := control.Code(genl.SSDeviceInUse)

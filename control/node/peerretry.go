@@ -39,9 +39,9 @@ type peerDialer struct {
 // Dial implements engine.Peers. It schedules a retry if the peer is refused.
 func (p *peerDialer) Dial(ctx context.Context, node uint8) (*engine.Streams, error) {
 	s, err := p.r.dial(ctx, node%maxNodes)
-	var refused *engine.Refused
+	_, isRefused := errors.AsType[*engine.Refused](err)
 	switch {
-	case errors.As(err, &refused):
+	case isRefused:
 		p.r.retryRefusedPeer(node % maxNodes)
 	case err == nil:
 		p.r.mu.Lock()

@@ -108,8 +108,9 @@ func (m metDamage) Unwrap() error { return m.error }
 func Run(ctx context.Context, o Options) (Result, error) {
 	for mends, mayHeal := 0, true; ; mends++ {
 		r, err := o.runOnce(ctx)
+		_, isDamaged := errors.AsType[metDamage](err)
 		switch mayRepeat := errors.Is(err, view.ErrMended) || errors.Is(err, view.ErrOverwritten); {
-		case errors.As(err, new(metDamage)) && mayHeal && ctx.Err() == nil:
+		case isDamaged && mayHeal && ctx.Err() == nil:
 			mayHeal = false
 		case (mayRepeat || errors.Is(err, errOvertaken)) && mends < mostMends && ctx.Err() == nil:
 		case mayRepeat, errors.Is(err, view.ErrUnreadable), errors.Is(err, view.ErrRotten):

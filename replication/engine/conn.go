@@ -119,14 +119,14 @@ func (c *conn) dialed(attempt uint32, s *Streams, err error) {
 	}
 	c.cancel()
 	c.cancel = nil
-	var refused *Refused
+	refused, isRefused := errors.AsType[*Refused](err)
 	switch {
 	case c.dropped:
 		_ = s.close() // The core no longer wants these streams.
 		c.tellDown(replication.DownDropped, state.CauseNone, "")
 	case err == nil:
 		c.up(s)
-	case errors.As(err, &refused):
+	case isRefused:
 		c.tellDown(replication.DownRefused, refused.Cause, refused.Why)
 	default:
 		c.tellDown(replication.DownNetwork, state.CauseNetwork, err.Error())

@@ -43,13 +43,13 @@ func (c *Connector) Dial(ctx context.Context, p Params) (*Result, error) {
 	last := ""
 	for {
 		res, err := c.once(ctx, &p)
-		var refused *Refused
+		refused, isRefused := errors.AsType[*Refused](err)
 		switch {
 		case err == nil:
 			return res, nil
 		case ctx.Err() != nil:
 			return nil, ctx.Err()
-		case errors.As(err, &refused) && !p.Renewal:
+		case isRefused && !p.Renewal:
 			p.Log.Error().EmbedObject(logbook.Shown).Str("why", refused.Why).Msg("Discarding network configuration.")
 			return nil, refused
 		}

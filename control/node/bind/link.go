@@ -35,9 +35,9 @@ func (t *TCP) Dial(ctx context.Context, node uint8) (*engine.Streams, error) {
 		return nil, &engine.Refused{Cause: state.CauseConfiguration, Why: err.Error()}
 	}
 	r, err := t.Connector.Dial(ctx, p)
-	var refused *tcp.Refused
+	refused, isRefused := errors.AsType[*tcp.Refused](err)
 	switch {
-	case errors.As(err, &refused):
+	case isRefused:
 		return nil, &engine.Refused{Cause: CauseOf(refused), Why: refused.Why}
 	case err != nil && ctx.Err() == nil: // The error is not the network's, so trying again would not help.
 		return nil, &engine.Refused{Cause: CauseOf(err), Why: err.Error()}

@@ -34,11 +34,16 @@ func (e *Error) Unwrap() error { return e.cause }
 // NextStep returns what to do about the refusal.
 func (e *Error) NextStep() string { return e.next }
 
+// advisedError is an error that knows what to do next.
+type advisedError interface {
+	error
+	NextStep() string
+}
+
 // Next returns the next step that err carries, or the usual one for an error of the operating
 // system. It returns otherwise if it knows neither.
 func Next(err error, otherwise string) string {
-	var own interface{ NextStep() string }
-	if errors.As(err, &own) {
+	if own, ok := errors.AsType[advisedError](err); ok {
 		return own.NextStep()
 	}
 	file, named := errors.AsType[*fs.PathError](err)

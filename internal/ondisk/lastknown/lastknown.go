@@ -104,8 +104,8 @@ func (e *UUIDError) Error() string {
 // where the note knows no better. Of a device that is smaller than noted the end
 // is cut off: that is an *md.Error, Shrunk.
 func (n Note) Find(p mdfile.Place, device string, why error) (*mdfile.File, error) {
-	var bad *md.Error
-	if !errors.As(why, &bad) || bad.Problem == md.UnknownFeature || p.Placement != md.Internal && p.Placement != md.FlexInternal {
+	bad, isBad := errors.AsType[*md.Error](why)
+	if !isBad || bad.Problem == md.UnknownFeature || p.Placement != md.Internal && p.Placement != md.FlexInternal {
 		return nil, why
 	}
 	if n.Size > p.Capacity && n.Device == device {
@@ -118,7 +118,7 @@ func (n Note) Find(p mdfile.Place, device string, why error) (*mdfile.File, erro
 	was := p
 	was.Capacity = n.Size
 	f, err := mdfile.Open(was)
-	if errors.As(err, &bad) && bad.Problem != md.UnknownFeature {
+	if bad, ok := errors.AsType[*md.Error](err); ok && bad.Problem != md.UnknownFeature {
 		return nil, why
 	}
 	if err == nil && n.UUID != 0 && n.UUID != f.Super.DeviceUUID {

@@ -64,9 +64,9 @@ func (c *Call) run() (end End) {
 	cmd.WaitDelay = time.Second // what it leaves running may keep its output open
 	out, err := cmd.CombinedOutput()
 	end.Output = strings.TrimSpace(string(out))
-	var exit *exec.ExitError
+	exit, hasExited := errors.AsType[*exec.ExitError](err)
 	switch {
-	case errors.As(err, &exit):
+	case hasExited:
 		end.Exit = exit.ExitCode()
 		if status, ok := exit.Sys().(syscall.WaitStatus); ok && status.Signaled() {
 			end.Exit = 128 + int(status.Signal())

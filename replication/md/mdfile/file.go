@@ -126,8 +126,7 @@ func (f *File) overwrite(writeBitmap func() error) error {
 // superblock is wiped, because another version of the software might accept it.
 func (f *File) invalidateOld() (isVoid bool, err error) {
 	old, err := Open(f.Place)
-	var bad *md.Error
-	if errors.As(err, &bad) && bad.Problem == md.NoSignature {
+	if bad, ok := errors.AsType[*md.Error](err); ok && bad.Problem == md.NoSignature {
 		return false, nil
 	}
 	if err != nil || old.Super.EffectiveSize == 0 || old.Super.EffectiveSize > f.Layout.MaxData {

@@ -174,7 +174,7 @@ func (a *app) child(c *call, out io.Writer) int {
 
 // exitCode says what became of a child, and tells the user if it is our business.
 func (a *app) exitCode(err error, late bool, argv []string, limit time.Duration) int {
-	var exit *exec.ExitError
+	exit, hasExited := errors.AsType[*exec.ExitError](err)
 	switch {
 	case err == nil:
 		return 0
@@ -182,7 +182,7 @@ func (a *app) exitCode(err error, late bool, argv []string, limit time.Duration)
 		fmt.Fprintf(a.stderr, "Command '%s' did not terminate within %d seconds\n", line(argv), int(limit.Seconds()))
 		a.advise("The daemon may still carry the command out. See what it waits for with 'urbdadm health' before you repeat it. The options cmd-timeout-* of the section 'global' set the limits.")
 		return exitExecute
-	case errors.As(err, &exit):
+	case hasExited:
 		if s, ok := exit.Sys().(syscall.WaitStatus); ok && s.Signaled() {
 			fmt.Fprintf(a.stderr, "Command '%s' was ended by %v\n", line(argv), s.Signal())
 			a.advise("See how far it got with 'urbdadm health', and repeat the command.")

@@ -41,7 +41,7 @@ func (k *kernel) Claim(ctx context.Context, id int, patience time.Duration) (fun
 			}
 			err = errors.Join(&ublk.BusyError{Path: ublk.BlockPath(id), Holders: late}, release())
 		}
-		if busy := (*ublk.BusyError)(nil); !errors.As(err, &busy) || tries == claimTries {
+		if _, isBusy := errors.AsType[*ublk.BusyError](err); !isBusy || tries == claimTries {
 			return nil, err
 		}
 	}
@@ -61,8 +61,8 @@ const claimTries = 4
 // the page cache. So a helper waits for that, and then searches /proc for names.
 func (k *kernel) unusedOrNameUsers(ctx context.Context, id int, patience time.Duration) error {
 	err := k.Unused(ctx, id)
-	var busy *ublk.BusyError
-	if err == nil || errors.Is(err, openers.ErrNotServed) || errors.As(err, &busy) && busy.Holders[0] != openers.Unnamed {
+	busy, isBusy := errors.AsType[*ublk.BusyError](err)
+	if err == nil || errors.Is(err, openers.ErrNotServed) || isBusy && busy.Holders[0] != openers.Unnamed {
 		return err
 	}
 	if err := k.runHelper(ctx, "idle-disk", id, patience); err != nil {
