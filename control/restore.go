@@ -2,11 +2,11 @@ package control
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"slices"
 
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/jsonform"
 )
 
 // Restore is the last restore of a backup into a resource. The same JSON is in the facts, in the notes between daemons and
@@ -54,7 +54,7 @@ type RestoreFacts struct {
 
 // Restore decodes Facts.Restore. It is the zero value without the facts, and from a daemon of 0.4.
 func (r *Resource) Restore() (f RestoreFacts) {
-	if json.Unmarshal([]byte(r.Facts.Restore), &f) != nil {
+	if jsonform.Unmarshal([]byte(r.Facts.Restore), &f) != nil {
 		return RestoreFacts{}
 	}
 	return f
@@ -83,7 +83,7 @@ func (q *request) restore() Result {
 		return backend.AdmitRestorer(q.res.Name, p.Admits)
 	}
 	var next Restore
-	if err := json.Unmarshal([]byte(p.Record), &next); err != nil {
+	if err := jsonform.Unmarshal([]byte(p.Record), &next); err != nil {
 		return Fail(genl.ErrInvalidRequest, "the record of the restore: %v", err)
 	}
 	return backend.SetRestore(q.res.Name, next)

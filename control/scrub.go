@@ -1,8 +1,9 @@
 package control
 
 import (
-	"encoding/json"
 	"time"
+
+	"github.com/urbd/urbd/internal/jsonform"
 )
 
 // This file has what is known of the scrubs of a resource. The same JSON is in the facts, in the notes between daemons and
@@ -153,7 +154,7 @@ func (s *Scrub) IsActive() bool {
 // Scrubs returns what the facts say of the resource's scrubs. That is nothing if the daemon is older than 0.4.
 func (r *Resource) Scrubs() Scrubs {
 	var all Scrubs
-	if json.Unmarshal([]byte(r.Facts.Scrubs), &all) != nil {
+	if jsonform.Unmarshal([]byte(r.Facts.Scrubs), &all) != nil {
 		return Scrubs{}
 	}
 	return all

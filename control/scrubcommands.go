@@ -1,9 +1,8 @@
 package control
 
 import (
-	"encoding/json"
-
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/jsonform"
 )
 
 // scrubber is a Backend that runs scrubs. Its methods return at once.
@@ -38,7 +37,7 @@ func (q *request) changeScrub(backend scrubber) Result {
 		return backend.StopScrub(q.res.Name)
 	}
 	var o ScrubOptions
-	if err := json.Unmarshal([]byte(p.Options), &o); err != nil {
+	if err := jsonform.Unmarshal([]byte(p.Options), &o); err != nil {
 		return Fail(genl.ErrInvalidRequest, "the options of the scrub: %v", err)
 	}
 	return backend.BeginScrub(q.res.Name, o, p.Anew)

@@ -1,14 +1,15 @@
 package control
 
 import (
-	"encoding/json"
+	"encoding/json/jsontext"
 
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/jsonform"
 )
 
 // serviceTeller is a Backend that passes the notes of a promoter on to the peers.
 type serviceTeller interface {
-	TellService(resource string, note json.RawMessage) Result
+	TellService(resource string, note jsontext.Value) Result
 }
 
 // tellService answers CmdTellService.
@@ -22,7 +23,7 @@ func (q *request) tellService() Result {
 	if r := q.decoded(err); !r.Succeeded() {
 		return r
 	}
-	note, err := json.Marshal(json.RawMessage(p.Note)) // That is what goes on the wire, and it escapes some characters.
+	note, err := jsonform.Marshal(jsontext.Value(p.Note)) // That is what goes on the wire, and it escapes some characters.
 	if err != nil || len(note) > genl.MaxServiceNote {
 		return Fail(genl.ErrInvalidRequest, "the note of the service is no JSON, or has more than %d bytes", genl.MaxServiceNote)
 	}

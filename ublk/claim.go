@@ -3,7 +3,6 @@ package ublk
 import (
 	"bufio"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -13,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/internal/jsonform"
 )
 
 // The server of a disk must not open it, and looking at all processes may hang:
@@ -80,7 +81,7 @@ func (h *hold) serve(take func() report, in io.Reader, out io.Writer) error {
 	}()
 	select {
 	case r := <-taken:
-		if err := json.NewEncoder(out).Encode(r); err != nil {
+		if err := jsonform.Write(out, r); err != nil {
 			return errors.Join(err, h.letGo())
 		}
 		if h.free() {
@@ -178,7 +179,7 @@ func ClaimDisk(ctx context.Context, path string, helper *exec.Cmd) (*Claim, erro
 		return nil, errors.Join(fmt.Errorf("claim %s: no report from the helper: %w", path, a.err), c.Release())
 	}
 	var r report
-	if err := json.Unmarshal(a.line, &r); err != nil {
+	if err := jsonform.Unmarshal(a.line, &r); err != nil {
 		return nil, errors.Join(fmt.Errorf("claim %s: report %q: %w", path, a.line, err), c.Release())
 	}
 	switch {

@@ -2,10 +2,10 @@ package node
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 
 	"github.com/urbd/urbd/internal/backup/unfinished"
+	"github.com/urbd/urbd/internal/jsonform"
 	"github.com/urbd/urbd/internal/scrub"
 	"github.com/urbd/urbd/transport/wire"
 )
@@ -26,7 +26,7 @@ const (
 
 // sendNote sends a note to a peer.
 func (r *resource) sendNote(ctx context.Context, node uint8, about topic, value any) error {
-	text, err := json.Marshal(value)
+	text, err := jsonform.Marshal(value)
 	if err != nil || len(text) >= wire.MaxNote {
 		panic(fmt.Sprintf("node: a note of topic %d has %d bytes: %v", about, len(text), err))
 	}
@@ -38,19 +38,19 @@ func (r *resource) onNote(from uint8, note []byte) {
 	switch text := note[1:]; topic(note[0]) {
 	case topicBadSector:
 		var bad volumeRange
-		if json.Unmarshal(text, &bad) == nil {
+		if jsonform.Unmarshal(text, &bad) == nil {
 			r.mendSoon(bad)
 		}
 	case topicService:
 		r.onServiceNote(from, text)
 	case topicScrub:
 		var n scrub.Note
-		if json.Unmarshal(text, &n) == nil {
+		if jsonform.Unmarshal(text, &n) == nil {
 			r.scrubs.Take(from, n)
 		}
 	case topicRestore:
 		var n unfinished.Note
-		if json.Unmarshal(text, &n) == nil {
+		if jsonform.Unmarshal(text, &n) == nil {
 			r.restores.Take(from, n)
 		}
 	}

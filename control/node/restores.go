@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -10,6 +9,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/backup/unfinished"
+	"github.com/urbd/urbd/internal/jsonform"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
 )
@@ -72,7 +72,7 @@ func (r *resource) checkNoRestoreSince(before control.Restore) error {
 }
 
 func (r *resource) restoreFacts(s *replication.Status) string {
-	text, err := json.Marshal(r.restores.Facts(r.restoreView(s)))
+	text, err := jsonform.Marshal(r.restores.Facts(r.restoreView(s)))
 	if err != nil {
 		panic(fmt.Sprintf("node: the record of the restore: %v", err))
 	}

@@ -3,7 +3,6 @@ package node
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/jsonform"
 	"github.com/urbd/urbd/internal/scrub"
 	"github.com/urbd/urbd/internal/scrub/mend"
 	"github.com/urbd/urbd/internal/scrub/rescued"
@@ -55,7 +55,7 @@ func (n *Node) withScrubs(name string, do func(*scrub.Keeper) error) control.Res
 }
 
 func (r *resource) scrubFacts() string {
-	text, err := json.Marshal(r.scrubs.Scrubs())
+	text, err := jsonform.Marshal(r.scrubs.Scrubs())
 	if err != nil {
 		panic(fmt.Sprintf("node: the record of the scrubs: %v", err))
 	}

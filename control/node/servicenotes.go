@@ -2,12 +2,13 @@ package node
 
 import (
 	"context"
-	"encoding/json"
+	"encoding/json/jsontext"
 	"sync"
 	"time"
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/jsonform"
 	"github.com/urbd/urbd/replication/state"
 )
 
@@ -39,7 +40,7 @@ type peerServiceNote struct {
 }
 
 // TellService sends the note of this node's promoter to the connected peers.
-func (n *Node) TellService(name string, note json.RawMessage) control.Result {
+func (n *Node) TellService(name string, note jsontext.Value) control.Result {
 	r := n.find(name)
 	if r == nil {
 		return control.Code(genl.ErrResNotKnown)
@@ -50,7 +51,7 @@ func (n *Node) TellService(name string, note json.RawMessage) control.Result {
 	return control.OK()
 }
 
-func (r *resource) sendServiceNote(peer uint8, note json.RawMessage) {
+func (r *resource) sendServiceNote(peer uint8, note jsontext.Value) {
 	ctx, cancel := context.WithTimeout(r.life, statusPatience)
 	defer cancel()
 	_ = r.sendNote(ctx, peer, topicService, note) // The next one follows in a second.
@@ -58,8 +59,8 @@ func (r *resource) sendServiceNote(peer uint8, note json.RawMessage) {
 
 // onServiceNote runs on the engine's thread. A node without a promoter says so, or it would pass for an older release.
 func (r *resource) onServiceNote(from uint8, text []byte) {
-	if len(text) <= genl.MaxServiceNote && json.Valid(text) && r.serviceNotes.take(from, string(text), time.Now()) {
-		go r.sendServiceNote(from, json.RawMessage(noPromoter))
+	if len(text) <= genl.MaxServiceNote && jsontext.Value(text).IsValid(jsonform.Options) && r.serviceNotes.take(from, string(text), time.Now()) {
+		go r.sendServiceNote(from, jsontext.Value(noPromoter))
 	}
 }
 

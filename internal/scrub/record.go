@@ -2,11 +2,11 @@ package scrub
 
 import (
 	"cmp"
-	"encoding/json"
 	"slices"
 	"strings"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/jsonform"
 )
 
 // This file merges records of scrubs. A *control.Scrub in a record is never changed, but replaced.
@@ -129,7 +129,7 @@ func fitted(s control.Scrub) *control.Scrub {
 }
 
 func encode(value any) []byte {
-	text, err := json.Marshal(value)
+	text, err := jsonform.Marshal(value)
 	if err != nil {
 		panic("scrub: " + err.Error())
 	}

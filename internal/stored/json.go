@@ -12,13 +12,14 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/urbd/urbd/internal/jsonform"
 	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/internal/textfile"
 )
 
-// exactKeys reads values in the form that the first version of encoding/json gives them, which is part of every stored
+// exactKeys reads values in urbd's form, which is part of every stored
 // format. But the case of a key counts, and no key may stand twice.
-var exactKeys = json.JoinOptions(jsonv1.DefaultOptionsV1(), jsonv1.ReportErrorsWithLegacySemantics(false),
+var exactKeys = json.JoinOptions(jsonform.Options, jsonv1.ReportErrorsWithLegacySemantics(false),
 	json.MatchCaseInsensitiveNames(false), jsontext.AllowDuplicateNames(false))
 
 // isStruct reports whether a value is a struct, or points to one.
@@ -33,11 +34,11 @@ func isStruct(value any) bool {
 // Encode returns the file for a value, as JSON. It fails if Decode would refuse that file for its size.
 // A struct must have no key "checksum" of its own.
 func (k Kind) Encode(value any) ([]byte, error) {
-	marshal := jsonv1.Marshal
+	var layout []json.Options
 	if k.IsIndented {
-		marshal = func(value any) ([]byte, error) { return jsonv1.MarshalIndent(value, "", "  ") }
+		layout = append(layout, jsonform.Indented)
 	}
-	text, err := marshal(value)
+	text, err := jsonform.Marshal(value, layout...)
 	if err != nil {
 		return nil, err
 	}

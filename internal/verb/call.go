@@ -2,7 +2,7 @@ package verb
 
 import (
 	"context"
-	"encoding/json"
+	"encoding/json/jsontext"
 	"fmt"
 	"io"
 	"os/signal"
@@ -13,6 +13,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/urbd/urbd/internal/cli/terminal"
+	"github.com/urbd/urbd/internal/jsonform"
 )
 
 // Call is one run of a verb.
@@ -54,10 +55,7 @@ func ResourceOf(word string) string {
 
 // PrintJSON prints a value to standard output.
 func (c *Call) PrintJSON(value any) {
-	out := json.NewEncoder(c.Out)
-	out.SetIndent("", "  ")
-	out.SetEscapeHTML(false)
-	if err := out.Encode(value); err != nil {
+	if err := jsonform.Write(c.Out, value, jsonform.Indented, jsontext.EscapeForHTML(false)); err != nil {
 		fmt.Fprintf(c.Err, "%s: print JSON: %v\n", c.Program, err)
 	}
 }

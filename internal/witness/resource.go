@@ -2,7 +2,6 @@ package witness
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/urbd/urbd/internal/jsonform"
 	"github.com/urbd/urbd/internal/ondisk/votes"
 	"github.com/urbd/urbd/internal/witness/link"
 )
@@ -268,7 +268,7 @@ func (r *resource) take(c *session, frame link.Channel, body []byte) (cost int, 
 		return r.voter.receive(c, frame, body)
 	}
 	var said link.Resource
-	if err := json.Unmarshal(body, &said); err != nil {
+	if err := jsonform.Unmarshal(body, &said); err != nil {
 		return messageCost, err
 	}
 	err = r.follow(c, &said)

@@ -26,6 +26,7 @@ var rules = []rule{
 	{dir: "internal/atomicfile", allow: []string{"github.com/google/renameio/v2"}},
 	{dir: "internal/textfile", allow: []string{"golang.org/x/text/..."}},
 	{dir: "internal/health/logbook", allow: []string{zerolog}},
+	{dir: "internal/jsonform"},
 	{dir: "internal/prose"},
 	{dir: "internal/stored"},
 	{dir: "internal/unixsock", allow: []string{unix}},
@@ -143,7 +144,7 @@ const (
 // chores are at the bottom of the table: each does one thing that many packages need, and every package that is
 // not pure may import them.
 var chores = []string{
-	"internal/atomicfile", "internal/folders", "internal/pattern", "internal/pause", "internal/proc/procfs", "internal/prose",
+	"internal/atomicfile", "internal/folders", "internal/jsonform", "internal/pattern", "internal/pause", "internal/proc/procfs", "internal/prose",
 	"internal/release", "internal/stored", "internal/textfile", "internal/unixsock",
 }
 

@@ -2,7 +2,6 @@ package openers
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -14,6 +13,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/internal/jsonform"
 )
 
 // This file is the helper process. The server of a disk must not open the disk itself: if it died
@@ -53,11 +54,10 @@ type result struct {
 // thread of its own, so a disk that hangs holds up no other. It returns when in ends.
 func Serve(in io.Reader, out io.Writer) error {
 	var writing sync.Mutex
-	encoder := json.NewEncoder(out)
 	sessions := map[uint64]chan step{}
-	for decoder := json.NewDecoder(in); ; {
+	for decoder := jsonform.NewReader(in); ; {
 		var s step
-		if err := decoder.Decode(&s); errors.Is(err, io.EOF) {
+		if err := decoder.Read(&s); errors.Is(err, io.EOF) {
 			return nil
 		} else if err != nil {
 			return fmt.Errorf("read the daemon's request: %w", err)
@@ -69,7 +69,7 @@ func Serve(in io.Reader, out io.Writer) error {
 				writing.Lock()
 				defer writing.Unlock()
 				r.Session = s.Session
-				_ = encoder.Encode(r) // if the daemon has gone, in ends too
+				_ = jsonform.Write(out, r) // if the daemon has gone, in ends too
 			})
 		}
 		if s.Op == opEnd {

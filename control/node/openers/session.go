@@ -1,13 +1,14 @@
 package openers
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"os/exec"
 	"sync"
 	"time"
+
+	"github.com/urbd/urbd/internal/jsonform"
 )
 
 // This file is the daemon's side of the helper process.
@@ -114,9 +115,9 @@ func start(cmd *exec.Cmd) (*process, error) {
 	}
 	p := &process{in: in, gone: make(chan struct{})}
 	go func() {
-		for decoder := json.NewDecoder(out); ; {
+		for decoder := jsonform.NewReader(out); ; {
 			var r result
-			if decoder.Decode(&r) != nil {
+			if decoder.Read(&r) != nil {
 				break
 			}
 			if results, ok := p.sessions.Load(r.Session); ok {
@@ -133,7 +134,7 @@ func start(cmd *exec.Cmd) (*process, error) {
 func (s *session) send(o op, path string) {
 	s.p.writing.Lock()
 	defer s.p.writing.Unlock()
-	_ = json.NewEncoder(s.p.in).Encode(step{s.number, o, path}) // await notices a helper that has gone
+	_ = jsonform.Write(s.p.in, step{s.number, o, path}) // await notices a helper that has gone
 }
 
 // await returns the answer to the last step, or errNoAnswer after a time.

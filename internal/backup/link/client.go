@@ -5,7 +5,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"io"
 	"os"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/urbd/urbd/internal/backup/block"
 	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/jsonform"
 )
 
 // MaxPath bounds the name of a folder, in bytes.
@@ -152,7 +152,7 @@ func (c *Client) receive(patience time.Duration) error {
 
 func decodeFailure(payload []byte) error {
 	f := &failure{}
-	if err := json.Unmarshal(payload, f); err != nil {
+	if err := jsonform.Unmarshal(payload, f); err != nil {
 		return malformed("%.200v", err)
 	}
 	f.Text = printable(f.Text)
@@ -210,14 +210,14 @@ func (c *Client) ask(k kind, payload []byte, w waiter) ([]byte, error) {
 
 // call makes a call, and stores its result in result unless that is nil.
 func (c *Client) call(q call, w waiter, result any) error {
-	payload, err := json.Marshal(q)
+	payload, err := jsonform.Marshal(q)
 	if err == nil {
 		payload, err = c.ask(kindCall, payload, w)
 	}
 	if err != nil || result == nil {
 		return err
 	}
-	if err := json.Unmarshal(payload, result); err != nil {
+	if err := jsonform.Unmarshal(payload, result); err != nil {
 		return malformed("%.200v", err)
 	}
 	return nil

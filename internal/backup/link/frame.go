@@ -10,7 +10,6 @@ package link
 import (
 	"bufio"
 	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -22,6 +21,7 @@ import (
 	"github.com/urbd/urbd/internal/backup/block"
 	"github.com/urbd/urbd/internal/backup/confined"
 	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/jsonform"
 )
 
 // greeting begins the server's output, and has the version of the protocol. A login script may print other lines before it.
@@ -87,7 +87,7 @@ func failureOf(err error) []byte {
 			f.Refusal = name
 		}
 	}
-	text, _ := json.Marshal(f) // It has only strings.
+	text, _ := jsonform.Marshal(f) // It has only strings.
 	return text
 }
 

@@ -5,7 +5,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"io"
 	"os"
@@ -15,6 +14,7 @@ import (
 	"github.com/urbd/urbd/internal/backup/block"
 	"github.com/urbd/urbd/internal/backup/confined"
 	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/jsonform"
 )
 
 // A server serves one client, and opens at most one folder for it.
@@ -135,7 +135,7 @@ func (s *server) answer(ctx context.Context, payload []byte) (err error) {
 	if len(payload) > maxCall {
 		return malformed("a call of %d bytes is longer than the limit of %d", len(payload), maxCall)
 	}
-	if err := json.Unmarshal(payload, &c); err != nil {
+	if err := jsonform.Unmarshal(payload, &c); err != nil {
 		return malformed("%.200v", err)
 	}
 	var result any
@@ -153,7 +153,7 @@ func (s *server) answer(ctx context.Context, payload []byte) (err error) {
 		return err
 	}
 	s.progress(0, 0)
-	if payload, err = json.Marshal(result); err != nil {
+	if payload, err = jsonform.Marshal(result); err != nil {
 		return err
 	}
 	return s.out.send(kindAnswer, payload)

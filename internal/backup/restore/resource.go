@@ -2,7 +2,6 @@ package restore
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -18,6 +17,7 @@ import (
 	"github.com/urbd/urbd/control/netlink"
 	"github.com/urbd/urbd/internal/backup/folder"
 	"github.com/urbd/urbd/internal/cli/terminal"
+	"github.com/urbd/urbd/internal/jsonform"
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
@@ -160,7 +160,7 @@ func (r *Resource) Remember(ctx context.Context, next control.Restore) error {
 		return nil
 	}
 	next.Turn = r.last.Turn
-	text, err := json.Marshal(next)
+	text, err := jsonform.Marshal(next)
 	if err == nil {
 		err = r.ask(&genl.RestoreParms{Record: string(text)})
 	}

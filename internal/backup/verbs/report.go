@@ -2,7 +2,6 @@ package verbs
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -15,6 +14,7 @@ import (
 	"github.com/urbd/urbd/internal/backup/folder"
 	"github.com/urbd/urbd/internal/cli/refusal"
 	"github.com/urbd/urbd/internal/cli/terminal"
+	"github.com/urbd/urbd/internal/jsonform"
 	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/internal/stored"
 )
@@ -142,9 +142,7 @@ func printStatesAsJSON(out io.Writer, l folder.Listing) error {
 		states = append(states, state{s.Name(), s.Number, s.Time, s.Resource, s.Node, s.Changed, volumes,
 			s.Whole, s.Damage, slices.Contains(s.Holds, folder.Pin), s.Holds, s.Renamed})
 	}
-	encoder := json.NewEncoder(out)
-	encoder.SetIndent("", "  ")
-	return encoder.Encode(states)
+	return jsonform.Write(out, states, jsonform.Indented)
 }
 
 func (c command) checkState(ctx context.Context, o backup.Options) error {

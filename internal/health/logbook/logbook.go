@@ -7,12 +7,13 @@ package logbook
 import (
 	"bytes"
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/urbd/urbd/internal/jsonform"
 )
 
 // Lately is for how long an error counts against the health of a resource. Afterwards it is a note.
@@ -60,7 +61,7 @@ type line struct {
 func (b *Book) Write(text []byte) (int, error) {
 	var l line
 	isTrouble := bytes.HasPrefix(text, []byte(`{"level":"warn"`)) || bytes.HasPrefix(text, []byte(`{"level":"error"`))
-	if isTrouble && json.Unmarshal(text, &l) == nil {
+	if isTrouble && jsonform.Unmarshal(text, &l) == nil {
 		b.add(&l, time.Now())
 	}
 	return len(text), nil
@@ -151,7 +152,7 @@ func (b *Book) Entries(resource string, withNode bool, now time.Time) []Entry {
 func Encode(entries []Entry) string {
 	var text []byte
 	for _, e := range entries {
-		one, _ := json.Marshal(e) // An Entry has only strings and numbers.
+		one, _ := jsonform.Marshal(e) // An Entry has only strings and numbers.
 		if len(text)+len(one)+1 > LongestEncoding {
 			break
 		}
@@ -164,7 +165,7 @@ func Encode(entries []Entry) string {
 func Decode(text string) (entries []Entry) {
 	for one := range strings.Lines(text) {
 		var e Entry
-		if json.Unmarshal([]byte(one), &e) != nil {
+		if jsonform.Unmarshal([]byte(one), &e) != nil {
 			e = Entry{Text: strings.TrimSpace(one), Count: 1}
 		}
 		entries = append(entries, e)

@@ -2,7 +2,6 @@ package verbs
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -19,6 +18,7 @@ import (
 	"github.com/urbd/urbd/internal/backup/farcopy"
 	"github.com/urbd/urbd/internal/health"
 	"github.com/urbd/urbd/internal/health/allnodes"
+	"github.com/urbd/urbd/internal/jsonform"
 	"github.com/urbd/urbd/internal/proc/program"
 	"github.com/urbd/urbd/internal/service/servicefile"
 	"github.com/urbd/urbd/internal/verb"
@@ -255,7 +255,7 @@ func serviceText(resource string) string {
 	if s == nil {
 		return "none"
 	}
-	text, _ := json.Marshal(s) // It has been read as JSON.
+	text, _ := jsonform.Marshal(s) // It has been read as JSON.
 	return string(text)
 }
 

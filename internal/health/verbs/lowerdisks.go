@@ -2,7 +2,6 @@ package verbs
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os/exec"
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/internal/health/machine"
+	"github.com/urbd/urbd/internal/jsonform"
 	"github.com/urbd/urbd/internal/verb"
 )
 
@@ -65,7 +65,7 @@ func lookAtDiskInChild(path string) (machine.LowerDisk, error) {
 		return unread, fmt.Errorf("%s does not answer within %v", path, diskPatience)
 	}
 	var look diskLook
-	if err = errors.Join(err, json.Unmarshal(out.Bytes(), &look)); err != nil {
+	if err = errors.Join(err, jsonform.Unmarshal(out.Bytes(), &look)); err != nil {
 		return unread, fmt.Errorf("the process that was to read %s: %w", path, err)
 	}
 	if look.Error != "" {

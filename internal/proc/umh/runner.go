@@ -2,7 +2,6 @@ package umh
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -12,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/internal/jsonform"
 )
 
 // Runner starts helpers.
@@ -148,7 +149,7 @@ func (r *Runner) byChild(c *Call) (End, error) {
 // a helper which never had the whole call from one which died while the program ran. No
 // newline follows the call, because a helper could leave that unread.
 func talk(conn net.Conn, c *Call) (End, error) {
-	call, err := json.Marshal(c)
+	call, err := jsonform.Marshal(c)
 	if err != nil {
 		panic("umh: a call is made of strings: " + err.Error())
 	}
@@ -156,7 +157,7 @@ func talk(conn net.Conn, c *Call) (End, error) {
 		return End{}, notStarted("tell a helper process what to run", err)
 	}
 	var end End
-	switch err := json.NewDecoder(conn).Decode(&end); {
+	switch err := jsonform.NewReader(conn).Read(&end); {
 	case errors.Is(err, syscall.ECONNRESET):
 		return End{}, notStarted("no helper process read the call", err)
 	case err != nil:

@@ -12,7 +12,6 @@
 package umh
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -21,6 +20,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/urbd/urbd/internal/jsonform"
 )
 
 // Call is a program and its environment.
@@ -49,13 +50,13 @@ func Serve(in *os.File) error {
 	}
 	defer conn.Close()
 	var c Call
-	if err := json.NewDecoder(conn).Decode(&c); err != nil || len(c.Args) == 0 {
+	if err := jsonform.NewReader(conn).Read(&c); err != nil || len(c.Args) == 0 {
 		return errors.Join(errors.New("no call came"), err)
 	}
 	if err := shed(); err != nil {
 		fmt.Fprintln(os.Stderr, "urbd: handlers run with what the daemon is:", err)
 	}
-	return json.NewEncoder(conn).Encode(c.run())
+	return jsonform.Write(conn, c.run())
 }
 
 func (c *Call) run() (end End) {

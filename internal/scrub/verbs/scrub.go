@@ -2,7 +2,6 @@ package verbs
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -20,6 +19,7 @@ import (
 	"github.com/urbd/urbd/control/netlink"
 	"github.com/urbd/urbd/internal/cli/getopt"
 	"github.com/urbd/urbd/internal/cli/terminal"
+	"github.com/urbd/urbd/internal/jsonform"
 	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/internal/verb"
@@ -360,7 +360,7 @@ func (c *scrubCall) beginAndFollow(ctx context.Context, o control.ScrubOptions) 
 		if err != nil {
 			return 0, err
 		}
-		options, _ := json.Marshal(o) // It has only numbers and flags.
+		options, _ := jsonform.Marshal(o) // It has only numbers and flags.
 		all, err := c.ask(&genl.ScrubParms{Anew: anew, Options: string(options)})
 		if err != nil {
 			return 0, err

@@ -2,7 +2,6 @@ package promoter
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/coreos/go-systemd/v22/dbus"
 
+	"github.com/urbd/urbd/internal/jsonform"
 	"github.com/urbd/urbd/internal/pattern"
 	"github.com/urbd/urbd/internal/service/promoter/members"
 	"github.com/urbd/urbd/internal/service/servicefile"
@@ -39,7 +39,7 @@ func Survey(ctx context.Context, resource string, s *servicefile.Service) (set m
 		mentions := sync.OnceValue(func() map[string][]string {
 			path, _ := conn.GetManagerPropertyContext(ctx, "UnitPath") // It is printed as a list of JSON.
 			var dirs []string
-			failed = errors.Join(failed, json.Unmarshal([]byte(path), &dirs))
+			failed = errors.Join(failed, jsonform.Unmarshal([]byte(path), &dirs))
 			return pullsInFiles(dirs)
 		})
 		set = members.Find(members.Query{Named: s.Units, Mounts: mountUnits(s), Dependents: dependents, Earlier: fencedUnits(resource), Look: look,

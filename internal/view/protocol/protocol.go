@@ -12,10 +12,10 @@ package protocol
 import (
 	"bufio"
 	"encoding/binary"
-	"encoding/json"
 	"io"
 	"time"
 
+	"github.com/urbd/urbd/internal/jsonform"
 	"github.com/urbd/urbd/replication/checksum"
 )
 
@@ -112,7 +112,7 @@ type Volume struct {
 }
 
 // Send writes a Request or an Answer as one line.
-func Send(w io.Writer, message any) error { return json.NewEncoder(w).Encode(message) }
+func Send(w io.Writer, message any) error { return jsonform.Write(w, message) }
 
 // Receive reads what Send has written. r needs a buffer of MaxMessage to take every message.
 func Receive(r *bufio.Reader, message any) error {
@@ -120,7 +120,7 @@ func Receive(r *bufio.Reader, message any) error {
 	if err != nil {
 		return err
 	}
-	return json.Unmarshal(line, message)
+	return jsonform.Unmarshal(line, message)
 }
 
 // Kind says what a Frame is.

@@ -2,10 +2,11 @@ package link
 
 import (
 	"encoding/binary"
-	"encoding/json"
 	"fmt"
 	"io"
 	"slices"
+
+	"github.com/urbd/urbd/internal/jsonform"
 )
 
 // A frame is one byte for its Channel, two for the length of its body, big-endian, and the body.
@@ -48,7 +49,7 @@ func ReadFrame(from io.Reader, room []byte) (c Channel, body []byte, err error) 
 
 // MessageFrame returns the frame of a message. A Resource in it must have passed its Check.
 func MessageFrame(message any) []byte {
-	body, err := json.Marshal(message)
+	body, err := jsonform.Marshal(message)
 	if err != nil {
 		panic("link: encode a message: " + err.Error())
 	}
@@ -64,5 +65,5 @@ func ReadMessage(from io.Reader, into any) error {
 	if c != Message {
 		return fmt.Errorf("a frame of kind %d has come in place of a message", c)
 	}
-	return json.Unmarshal(body, into)
+	return jsonform.Unmarshal(body, into)
 }

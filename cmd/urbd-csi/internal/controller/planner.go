@@ -3,7 +3,6 @@ package controller
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
@@ -16,6 +15,7 @@ import (
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/decide"
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/link"
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
+	"github.com/urbd/urbd/internal/jsonform"
 	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/internal/remote"
 )
@@ -48,7 +48,7 @@ func (c *Controller) plan(ctx context.Context, v *volume.Volume, w decide.World,
 			routes.Hosts[m.Host] = c.target(w[m.Node])
 		}
 	}
-	text, err := json.Marshal(routes)
+	text, err := jsonform.Marshal(routes)
 	if err != nil {
 		return err
 	}

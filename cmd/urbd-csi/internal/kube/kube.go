@@ -4,7 +4,6 @@ package kube
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -26,6 +25,7 @@ import (
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/controller"
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/decide"
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
+	"github.com/urbd/urbd/internal/jsonform"
 )
 
 const (
@@ -175,7 +175,7 @@ func (c *Cluster) Label(ctx context.Context, node, id string, isSet bool) error 
 	if isSet {
 		value = volume.LabelValue
 	}
-	patch, err := json.Marshal(map[string]any{"metadata": map[string]any{"labels": map[string]any{volume.LabelPrefix + id: value}}})
+	patch, err := jsonform.Marshal(map[string]any{"metadata": map[string]any{"labels": map[string]any{volume.LabelPrefix + id: value}}})
 	if err != nil {
 		return err
 	}

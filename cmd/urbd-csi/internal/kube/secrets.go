@@ -2,7 +2,6 @@ package kube
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"strconv"
 	"strings"
@@ -11,6 +10,7 @@ import (
 	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
+	"github.com/urbd/urbd/internal/jsonform"
 )
 
 const (
@@ -28,7 +28,7 @@ func volumeOf(s *core.Secret) *volume.Volume {
 		return nil
 	}
 	v, id := &volume.Volume{}, s.Labels[secretLabel]
-	if json.Unmarshal(s.Data[secretKey], v) != nil || v.Check() != nil || v.ID != id || v.Number != number {
+	if jsonform.Unmarshal(s.Data[secretKey], v) != nil || v.Check() != nil || v.ID != id || v.Number != number {
 		if v = (&volume.Volume{Number: number}); volume.IsID(id) {
 			v.ID = id
 		}
@@ -65,7 +65,7 @@ func (c *Cluster) ReadVolumes(ctx context.Context, id string) (all []*volume.Vol
 
 // Store makes a Secret, or replaces the one with the volume's Version.
 func (c *Cluster) Store(ctx context.Context, v *volume.Volume) error {
-	text, err := json.Marshal(v)
+	text, err := jsonform.Marshal(v)
 	if err != nil {
 		return err
 	}

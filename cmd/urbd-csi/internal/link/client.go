@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -16,6 +15,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
+	"github.com/urbd/urbd/internal/jsonform"
 )
 
 // A Target is the agent of a node.
@@ -75,7 +75,7 @@ func (c *Client) get(ctx context.Context, from Target, path string, into any) er
 	if err != nil {
 		return err
 	}
-	return json.Unmarshal(text, into)
+	return jsonform.Unmarshal(text, into)
 }
 
 // Report asks an agent what its node has. A record that is impossible counts as lost.
@@ -102,7 +102,7 @@ func (c *Client) Health(ctx context.Context, from Target, id string) (text strin
 
 // Do has an agent do something. The error names the node.
 func (c *Client) Do(ctx context.Context, to Target, verb Verb, v *volume.Volume) error {
-	text, err := json.Marshal(v)
+	text, err := jsonform.Marshal(v)
 	if err != nil {
 		return err
 	}

@@ -3,7 +3,6 @@ package link
 import (
 	"context"
 	"crypto/tls"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -12,6 +11,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
+	"github.com/urbd/urbd/internal/jsonform"
 )
 
 // A Verb is what an agent is asked to do with a volume. Each may be repeated.
@@ -69,7 +69,7 @@ func handler(node string, a Agent) http.Handler {
 			} else if reply, err := answer(w, r); err != nil {
 				http.Error(w, err.Error(), http.StatusConflict)
 			} else if reply != nil {
-				_ = json.NewEncoder(w).Encode(reply) // The controller asks again.
+				_ = jsonform.Write(w, reply) // The controller asks again.
 			}
 		})
 	}
@@ -79,7 +79,7 @@ func handler(node string, a Agent) http.Handler {
 	})
 	route("POST /v1/do/{verb}", func(w http.ResponseWriter, r *http.Request) (any, error) {
 		v := &volume.Volume{}
-		if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, bodyLimit)).Decode(v); err != nil {
+		if err := jsonform.NewReader(http.MaxBytesReader(w, r.Body, bodyLimit)).Read(v); err != nil {
 			return nil, err
 		}
 		if err := v.Check(); err != nil {

@@ -2,13 +2,13 @@ package adm
 
 import (
 	"bytes"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strconv"
 
 	"github.com/urbd/urbd/control/config"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/jsonform"
 	"github.com/urbd/urbd/replication/forecast"
 	"github.com/urbd/urbd/replication/md"
 )
@@ -60,7 +60,7 @@ func (a *app) snapshotOf(name string) *snapshot {
 	c := setup(name, "status", name, "--json")
 	c.patience, c.orElse = short, []*call{{}}
 	var all []snapshot
-	if a.child(c, &out) != 0 || json.Unmarshal(out.Bytes(), &all) != nil || len(all) != 1 {
+	if a.child(c, &out) != 0 || jsonform.Unmarshal(out.Bytes(), &all) != nil || len(all) != 1 {
 		return &snapshot{}
 	}
 	return &all[0]
