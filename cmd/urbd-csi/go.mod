@@ -7,7 +7,7 @@ require (
 	github.com/kubernetes-csi/csi-test/v5 v5.7.0
 	github.com/moby/sys/mountinfo v0.8.0
 	github.com/onsi/ginkgo/v2 v2.40.4
-	github.com/onsi/gomega v1.47.8
+	github.com/onsi/gomega v1.47.9
 	github.com/rs/zerolog v1.36.0
 	github.com/urbd/urbd v0.0.0
 	golang.org/x/sync v0.25.0
