@@ -27,7 +27,7 @@ func (h *hold) lock() report {
 	var cache unix.Cachestat_t
 	if !h.keep(fd) {
 		return report{Err: "let go"}
-	} else if err := h.seal(); err != nil {
+	} else if err := h.makeReadOnly(); err != nil {
 		r = refusal(nil, err)
 	} else if err := unix.Cachestat(uint(fd), &unix.CachestatRange{}, &cache, 0); err != nil {
 		r = refusal(nil, fmt.Errorf("look at the page cache of %s: %w", h.path, err))

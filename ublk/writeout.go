@@ -33,10 +33,10 @@ func (e *UnwrittenError) Error() string {
 type hold struct {
 	path string
 
-	mu     sync.Mutex
-	fd     int  // open exclusively; -1: not, or not any more
-	sealed bool // made read-only, by us
-	over   bool // let go
+	mu       sync.Mutex
+	fd       int  // open exclusively; -1: not, or not any more
+	readOnly bool // made read-only, by us
+	over     bool // let go
 }
 
 // take claims the disk and has all that was written to it written out.
@@ -56,7 +56,7 @@ func (h *hold) take() report {
 		_ = h.letGo() // the error that counts is the first
 		return r
 	}
-	if err := h.seal(); err != nil {
+	if err := h.makeReadOnly(); err != nil {
 		_ = h.letGo()
 		return report{Err: err.Error()}
 	}
@@ -106,9 +106,9 @@ func (h *hold) free() bool {
 	return h.fd < 0
 }
 
-// seal makes the disk read-only: writes to its page cache fail from then on, those
+// makeReadOnly makes the disk read-only: writes to its page cache fail from then on, those
 // of pages that are there do not.
-func (h *hold) seal() error {
+func (h *hold) makeReadOnly() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.fd < 0 {
@@ -117,7 +117,7 @@ func (h *hold) seal() error {
 	already, err := unix.IoctlGetInt(h.fd, unix.BLKROGET)
 	if err == nil && already == 0 {
 		err = unix.IoctlSetPointerInt(h.fd, unix.BLKROSET, 1)
-		h.sealed = err == nil
+		h.readOnly = err == nil
 	}
 	if err != nil {
 		return fmt.Errorf("claim %s: make it read-only: %w", h.path, err)
@@ -133,16 +133,16 @@ func (h *hold) letGo() error {
 	if h.fd < 0 {
 		return nil
 	}
-	if h.sealed {
+	if h.readOnly {
 		_ = unix.IoctlSetPointerInt(h.fd, unix.BLKROSET, 0) // the disk may be gone
 	}
 	err := unix.Close(h.fd)
-	h.fd, h.sealed = -1, false
+	h.fd, h.readOnly = -1, false
 	return err
 }
 
-// Sealed tells whether the disk of device id is read-only.
-func Sealed(id int) bool {
+// IsReadOnly tells whether the disk of device id is read-only.
+func IsReadOnly(id int) bool {
 	b, err := os.ReadFile(fmt.Sprintf("/sys/block/ublkb%d/ro", id))
 	return err == nil && bytes.HasPrefix(b, []byte("1"))
 }

@@ -117,9 +117,9 @@ func main() {
 	case command == "idle-disk" && len(args) == 2:
 		leaveUnit()
 		exit(ublk.ServeIdle(args[1], os.Stdin, os.Stdout))
-	case (command == "seal-disk" || command == "unseal-disk") && len(args) == 2:
+	case (command == "read-only-disk" || command == "read-write-disk") && len(args) == 2:
 		leaveUnit()
-		exit(ublk.ServeSeal(args[1], command == "seal-disk", os.Stdin, os.Stdout))
+		exit(ublk.ServeReadOnly(args[1], command == "read-only-disk", os.Stdin, os.Stdout))
 	case command == "freeze-disk" && len(args) == 2:
 		leaveUnit()
 		exit(ublk.ServeFreeze(args[1], os.Stdin, os.Stdout))

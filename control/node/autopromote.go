@@ -98,12 +98,12 @@ func (r *resource) onKnock(e *engine.Engine, k replication.Knock) {
 	})
 }
 
-var errSealed = errors.New("the device is read-only")
+var errReadOnly = errors.New("the device is read-only")
 
 // admitRequest promotes the resource or makes it a reader, so that it can serve a request. The error says
 // why the request has to fail.
 func (r *resource) admitRequest(v *volume, write bool) error {
-	use, sealed := r.n.uses([]*resource{r})[v.minor], r.isSealed(v)
+	use, readOnly := r.n.uses([]*resource{r})[v.minor], r.isReadOnly(v)
 	who := fmt.Sprintf("a request for volume %d", v.number)
 	r.awaitPeerForMount(v, write)
 	if err := r.open(r.life, v.minor, write || use.Writable, who, r.requestPatience()); err != nil {
@@ -114,16 +114,16 @@ func (r *resource) admitRequest(v *volume, write bool) error {
 		}
 		return err
 	}
-	// If the device is still sealed, the obstacle has gone only a moment ago. mount(8) has found the
+	// If the device is still read-only, the obstacle has gone only a moment ago. mount(8) has found the
 	// device read-only, or is about to, and would settle for a read-only mount. So the read with which
 	// mount probes the device waits until the device is writable, and a read of the kernel fails.
-	if write || !sealed || use.Descriptor && (r.isOnlyReadable(v) || r.awaitUnsealed(v)) {
+	if write || !readOnly || use.Descriptor && (r.isOnlyReadable(v) || r.awaitWritable(v)) {
 		return nil
 	}
-	return errSealed
+	return errReadOnly
 }
 
-// isOnlyReadable reports whether the device stays sealed because a peer is not connected, while programs may still
+// isOnlyReadable reports whether the device stays read-only because a peer is not connected, while programs may still
 // read it. It returns false if mount(8) has the device open, because mount would fall back to a read-only mount
 // that its user has not asked for.
 func (r *resource) isOnlyReadable(v *volume) bool {

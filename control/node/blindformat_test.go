@@ -14,8 +14,8 @@ func lookedAtInVain(t *testing.T, first []byte) *testNode {
 		noError(t, a.live(100).queue.Write(sectors(at/512), make([]byte, 64<<10), false))
 	}
 	noError(t, a.live(100).queue.Write(0, first, false))
-	b.await("a Primary, and a sealed device", func(_ genl.DeviceInfo, c genl.ConnectionInfo, _ genl.PeerDeviceInfo) bool {
-		return c.Role == genl.RolePrimary && b.ublk.Sealed(101)
+	b.await("a Primary, and a read-only device", func(_ genl.DeviceInfo, c genl.ConnectionInfo, _ genl.PeerDeviceInfo) bool {
+		return c.Role == genl.RolePrimary && b.ublk.IsReadOnly(101)
 	})
 	if b.live(101).queue.Read(0, make([]byte, 4096)) == nil {
 		t.Fatal("a read beside a Primary was served")
@@ -35,7 +35,7 @@ func TestWriterAfterRefusedRead(t *testing.T) {
 			noError(t, b.Settle(t.Context()))
 		}
 		b.await("a Secondary, and a writable device", func(d genl.DeviceInfo, c genl.ConnectionInfo, p genl.PeerDeviceInfo) bool {
-			return c.Role == genl.RoleSecondary && upToDate(d, c, p) && established(d, c, p) && !b.ublk.Sealed(101)
+			return c.Role == genl.RoleSecondary && upToDate(d, c, p) && established(d, c, p) && !b.ublk.IsReadOnly(101)
 		})
 		noError(t, b.live(101).queue.Read(0, make([]byte, 4096))) // mkfs reads too.
 		if b.live(101).queue.Write(0, format, false) == nil || !bytes.HasPrefix(b.data(), data) {

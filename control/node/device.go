@@ -20,16 +20,16 @@ import (
 // the volume's minor. Only the goroutine that has the resource's turn changes it.
 type blockDevice struct {
 	id           int
-	registered   bool      // This daemon has added the device to the node's registry.
-	live         bool      // This daemon has started the device, or taken it over.
-	served       bool      // The current engine has the device's queue.
-	recovering   bool      // The device's recovery has begun, and END_USER_RECOVERY has not been sent yet.
-	stopped      bool      // The device has been stopped, and cannot be opened any more.
-	shape        shape     // This field is changed under the resource's mu.
-	sealState    sealState // This field is changed under the resource's mu.
-	systemdReady bool      // systemd may use the device, because the resource has been Primary.
-	udevMayProbe bool      // udev may read the device's contents, which is allowed only on a Primary.
-	dropped      bool      // The device is to be removed without waiting for its users.
+	registered   bool        // This daemon has added the device to the node's registry.
+	live         bool        // This daemon has started the device, or taken it over.
+	served       bool        // The current engine has the device's queue.
+	recovering   bool        // The device's recovery has begun, and END_USER_RECOVERY has not been sent yet.
+	stopped      bool        // The device has been stopped, and cannot be opened any more.
+	shape        shape       // This field is changed under the resource's mu.
+	accessState  accessState // This field is changed under the resource's mu.
+	systemdReady bool        // systemd may use the device, because the resource has been Primary.
+	udevMayProbe bool        // udev may read the device's contents, which is allowed only on a Primary.
+	dropped      bool        // The device is to be removed without waiting for its users.
 }
 
 const recoveryFlags = uapi.FUserRecovery | uapi.FUserRecoveryReissue

@@ -231,13 +231,13 @@ func TestFailedPromotionChangesNothing(t *testing.T) {
 
 // After a refused promotion the device is still read-only, so the page cache accepts no write that would
 // be lost.
-func TestRefusedPromotionLeavesSeal(t *testing.T) {
+func TestRefusedPromotionLeavesReadOnly(t *testing.T) {
 	n := newTestNode(t, 0)
 	n.up(tcptest.Addr(t), tcptest.Addr(t))
 	if r := n.Primary(context.Background(), "r", false); r.Code != genl.SSNoUpToDateDisk {
 		t.Errorf("%+v", r)
 	}
-	if !n.live(100).sealed {
+	if !n.live(100).readOnly {
 		t.Error("the block device is writable")
 	}
 }

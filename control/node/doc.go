@@ -17,8 +17,7 @@
 //   - The turn is the right to change a resource. A goroutine has it from resource.takeTurn to
 //     resource.endTurn, so the commands on one resource run one after the other.
 //   - A reader is a Secondary on which applications read. It keeps its peers from being promoted.
-//   - A device is sealed if the daemon has made it read-only, and claimed while a helper process holds
-//     it exclusively.
+//   - A device is claimed while a helper process holds it exclusively.
 //   - A client is a volume that is meant to have no disk, or a program that is connected to a socket.
 //
 // # Locks
@@ -34,7 +33,7 @@
 //	volumes and disks   volume.go, backing.go, disksize.go, knowndisks.go, lastknown.go,
 //	                    comeback.go, logsize.go, resize.go, votes.go, votefolder.go, voteprobe.go
 //	devices             device.go, shape.go, reconcile.go, udev.go, driver.go, sockets.go
-//	users of devices    users.go, claim.go, seal.go, consent.go, suspend.go
+//	users of devices    users.go, claim.go, readonly.go, consent.go, suspend.go
 //	roles               role.go, autopromote.go, autodemote.go, forceddemotion.go, refusedio.go,
 //	                    blindformat.go, rolenotes.go
 //	peers               connection.go, dial.go, peerretry.go, namespaces.go, tls.go, tlskeys.go

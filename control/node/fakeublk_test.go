@@ -35,13 +35,13 @@ type fakeUblk struct {
 }
 
 type fakeDevice struct {
-	info   uapi.DevInfo
-	param  uapi.Params
-	dirty  []byte            // Unwritten data in the page cache, from sector 0 on. STOP_DEV loses them.
-	queue  *enginetest.Queue // The queue of the device's current server.
-	kill   bool              // The next completion crashes the engine.
-	sealed bool
-	begun  bool // A recovery has been started, and nothing has been fetched since.
+	info     uapi.DevInfo
+	param    uapi.Params
+	dirty    []byte            // Unwritten data in the page cache, from sector 0 on. STOP_DEV loses them.
+	queue    *enginetest.Queue // The queue of the device's current server.
+	kill     bool              // The next completion crashes the engine.
+	readOnly bool
+	begun    bool // A recovery has been started, and nothing has been fetched since.
 }
 
 func newFakeUblk() *fakeUblk {
@@ -309,13 +309,13 @@ func (u *fakeUblk) Idle(ctx context.Context, id int, patience time.Duration) err
 	return u.WriteOut(ctx, id, patience)
 }
 
-func (u *fakeUblk) Seal(_ context.Context, id int, sealed bool) error {
-	return u.do("seal", id, func(d *fakeDevice) error { d.sealed = sealed; return nil })
+func (u *fakeUblk) SetReadOnly(_ context.Context, id int, readOnly bool) error {
+	return u.do("read-only", id, func(d *fakeDevice) error { d.readOnly = readOnly; return nil })
 }
 
-func (u *fakeUblk) Sealed(id int) bool {
+func (u *fakeUblk) IsReadOnly(id int) bool {
 	d := u.device(id)
-	return d != nil && d.sealed
+	return d != nil && d.readOnly
 }
 
 func (u *fakeUblk) Announce(int) error { return nil }

@@ -75,7 +75,7 @@ func (r *resource) reconcileDevices(ctx context.Context) error {
 		}
 	}
 	r.allowOpensAgain(ctx)
-	err := errors.Join(append(errs, r.sealDevices(ctx))...)
+	err := errors.Join(append(errs, r.updateReadOnlyFlags(ctx))...)
 	if r.isPrimary() {
 		r.announceDevices(ctx, false)
 	}

@@ -65,7 +65,7 @@ type resource struct {
 	rescued      *rescued.Saver
 	restores     *unfinished.Keeper
 
-	mu               sync.Mutex // It guards the fields from here to sealChanged.
+	mu               sync.Mutex // It guards the fields from here to accessChanged.
 	opts             control.ResourceOpts
 	engine           *engine.Engine
 	notebook         *engine.Notebook          // The engine notes its requests here, for its successor.
@@ -89,9 +89,9 @@ type resource struct {
 	dialings         [maxNodes]*dialing     // It is indexed by node-id; nil if there was no attempt since the last connect.
 	tls              [maxNodes]tlsState     // It is indexed by node-id.
 
-	verifies    unfinishedVerifies
-	refusedIO   refusedIO
-	sealChanged chan struct{} // It is closed and replaced when the sealState of a device changes.
+	verifies      unfinishedVerifies
+	refusedIO     refusedIO
+	accessChanged chan struct{} // It is closed and replaced when the accessState of a device changes.
 
 	voteMu      sync.Mutex // It is held while a vote is loaded or stored, and guards the next two fields.
 	voteFails   bool
@@ -146,7 +146,7 @@ func (n *Node) newResource(name string) *resource {
 	r.currentName.Store(name)
 	r.leaveOnce = sync.OnceValue(r.leaveToNextDaemon)
 	r.log = n.cfg.Log.Hook(zerolog.HookFunc(r.logName))
-	r.reconcileDue, r.sealChanged = make(chan struct{}, 1), make(chan struct{})
+	r.reconcileDue, r.accessChanged = make(chan struct{}, 1), make(chan struct{})
 	r.life, r.endLife = context.WithCancel(context.Background())
 	n.cfg.Logbook.ForgetResource(name)
 	r.loadVerifies()

@@ -119,7 +119,7 @@ func (r *resource) resumeInTurn(ctx context.Context, e *engine.Engine) (done boo
 	for _, v := range r.volumeList() {
 		errs = appendError(errs, r.takeOver(ctx, v))
 	}
-	errs = appendError(errs, r.sealDevices(ctx)) // A helper may have been killed while it held a claim.
+	errs = appendError(errs, r.updateReadOnlyFlags(ctx)) // A helper may have been killed while it held a claim.
 	r.commitChange()
 	return len(errs) == 0, errors.Join(errs...)
 }

@@ -168,7 +168,7 @@ func (r *resource) promote(ctx context.Context, force bool) control.Result {
 		_, err = r.createMissingDevices(ctx) // These are the volumes that had no size before the promotion.
 	}
 	if err == nil {
-		err = r.sealDevices(ctx)
+		err = r.updateReadOnlyFlags(ctx)
 	}
 	if err != nil {
 		r.log.Error().Err(err).Msg("no block device")
@@ -305,7 +305,7 @@ func (r *resource) demote(ctx context.Context, force bool) control.Result {
 		return r.refusedDemotion(err)
 	}
 	res := r.demoteAndEndReading(ctx, &replication.Command{Kind: replication.CmdSecondary}, r.unservedDevicesOfPrimary()...)
-	if err := errors.Join(r.updateUdevRole(), release(), r.sealDevices(ctx)); err != nil {
+	if err := errors.Join(r.updateUdevRole(), release(), r.updateReadOnlyFlags(ctx)); err != nil {
 		r.log.Warn().Err(err).Msg("a block device is not as it should be after the demotion")
 	}
 	return res

@@ -46,7 +46,7 @@ func TestForcedDemotion(t *testing.T) {
 	case <-time.After(patience):
 		t.Fatal("the write is not answered")
 	}
-	if now := n.live(100); now.info.SrvFlags == d.info.SrvFlags || now.sealed { // A new device means that the old users have gone.
+	if now := n.live(100); now.info.SrvFlags == d.info.SrvFlags || now.readOnly { // A new device means that the old users have gone.
 		t.Error("the block device is the same, or read-only")
 	}
 	if info := n.Snapshot()[0].Info; info.Role != genl.RoleSecondary || info.FailIO { // There is a new device, so I/O no longer fails.

@@ -9,5 +9,5 @@
 //	Mixed       both at once. A configuration file says which volumes are sockets (socketrights.go).
 //
 // The package knows nothing of resources, roles or the journal. Package node decides when a device is
-// made, sealed or removed, and answers the few questions of the sockets through the interface Volumes.
+// made, removed or made read-only, and answers the few questions of the sockets through the interface Volumes.
 package frontend

@@ -48,9 +48,9 @@ type Driver interface {
 	Idle(ctx context.Context, id int, patience time.Duration) error
 	// Uses says how devices are used, as far as that is known without waiting for the kernel.
 	Uses(ids []int) map[int]ublk.Use
-	// Seal makes a device read-only or writable, and drops the clean pages of its page cache.
-	Seal(ctx context.Context, id int, sealed bool) error
-	Sealed(id int) bool
+	// SetReadOnly makes a device read-only or writable, and drops the clean pages of its page cache.
+	SetReadOnly(ctx context.Context, id int, readOnly bool) error
+	IsReadOnly(id int) bool
 	// Announce has udev examine the contents of a device.
 	Announce(id int) error
 	Close() error

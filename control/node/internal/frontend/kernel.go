@@ -106,14 +106,14 @@ func (k *kernel) Stop(ctx context.Context, id int) error {
 
 func (k *kernel) Announce(id int) error { return ublk.Announce(id) }
 
-// sealStall is how long the helper that seals or unseals a device may make no progress with its page cache.
-const sealStall = 10 * time.Second
+// readOnlyStall is how long the helper that sets the read-only flag of a device may make no progress with its page cache.
+const readOnlyStall = 10 * time.Second
 
-func (k *kernel) Seal(ctx context.Context, id int, sealed bool) error {
-	if sealed {
-		return k.runHelper(ctx, "seal-disk", id, sealStall)
+func (k *kernel) SetReadOnly(ctx context.Context, id int, readOnly bool) error {
+	if readOnly {
+		return k.runHelper(ctx, "read-only-disk", id, readOnlyStall)
 	}
-	return k.runHelper(ctx, "unseal-disk", id, sealStall)
+	return k.runHelper(ctx, "read-write-disk", id, readOnlyStall)
 }
 
-func (k *kernel) Sealed(id int) bool { return ublk.Sealed(id) }
+func (k *kernel) IsReadOnly(id int) bool { return ublk.IsReadOnly(id) }

@@ -110,11 +110,11 @@ func (m *mixed) Idle(ctx context.Context, id int, patience time.Duration) error 
 	return m.driverOf(id).Idle(ctx, id, patience)
 }
 
-func (m *mixed) Seal(ctx context.Context, id int, sealed bool) error {
-	return m.driverOf(id).Seal(ctx, id, sealed)
+func (m *mixed) SetReadOnly(ctx context.Context, id int, readOnly bool) error {
+	return m.driverOf(id).SetReadOnly(ctx, id, readOnly)
 }
 
-func (m *mixed) Sealed(id int) bool { return m.driverOf(id).Sealed(id) }
+func (m *mixed) IsReadOnly(id int) bool { return m.driverOf(id).IsReadOnly(id) }
 
 func (m *mixed) Announce(id int) error { return m.driverOf(id).Announce(id) }
 

@@ -298,10 +298,10 @@ func (s *Sockets) WriteOut(context.Context, int, time.Duration) error { return n
 // Idle has nothing to do: Uses sees all clients.
 func (s *Sockets) Idle(context.Context, int, time.Duration) error { return nil }
 
-// Seal has nothing to do: a client is refused when it connects.
-func (s *Sockets) Seal(context.Context, int, bool) error { return nil }
+// SetReadOnly has nothing to do: a client is refused when it connects.
+func (s *Sockets) SetReadOnly(context.Context, int, bool) error { return nil }
 
-func (s *Sockets) Sealed(int) bool { return false }
+func (s *Sockets) IsReadOnly(int) bool { return false }
 
 // Announce has nothing to do: udev does not know of sockets.
 func (s *Sockets) Announce(int) error { return nil }

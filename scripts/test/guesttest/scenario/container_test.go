@@ -215,7 +215,7 @@ func TestContainer_PodMoves(t *testing.T) {
 		if i > 0 {
 			c.a.Run("mount", a, "/mnt")
 		}
-		c.b.sealed(true)
+		c.b.readOnly(true)
 		if x.aliceLetsGo == "before blkid" {
 			letGo()
 		}
@@ -272,7 +272,7 @@ func TestContainer_MountAfterALook(t *testing.T) {
 	from, to := c.a, c.b
 	for _, fs := range r.modules {
 		from.Shell("wipefs -aq " + from.dev(0) + "; mkfs." + fs + " -q " + from.dev(0) + "; mkdir -p /mnt; mount " + from.dev(0) + " /mnt; echo precious >/mnt/file; sync")
-		to.sealed(true)
+		to.readOnly(true)
 		to.Fails("blkid", "-p", to.dev(0))
 		from.Shell("xfs_io -x -c 'shutdown -f' /mnt; umount /mnt")
 		c.atRest()

@@ -36,7 +36,7 @@ func TestScenario_discard_granularity(t *testing.T) {
 	c := newCluster(t, resource{client: true, disk: "discard-granularity 65536;"})
 	c.a.adm("up", "r0")
 	c.a.has("size", 0)
-	c.a.sealed(true)
+	c.a.readOnly(true)
 	c.a.daemon.Kill()
 	c.a.start()
 	c.serve()

@@ -21,7 +21,7 @@ func TestOpen_FileSystem(t *testing.T) {
 	c.a.Shell("mkfs.ext4 -q " + a + "; mkdir -p /mnt; mount " + a + " /mnt; echo one >/mnt/file")
 	c.a.is("Primary")
 
-	c.b.sealed(true)
+	c.b.readOnly(true)
 	c.b.Run("mkdir", "-p", "/mnt")
 	c.b.Fails("mount", b, "/mnt")
 	c.b.Fails("blkid", "-p", b)
@@ -91,7 +91,7 @@ func TestOpen_Reader(t *testing.T) {
 	write()
 	c.a.adm("connect", "r0")
 	c.inSync()
-	c.b.sealed(true)
+	c.b.readOnly(true)
 	if _, err := reader.ReadAt(make([]byte, 4096), 0); err == nil || !strings.Contains(err.Error(), syscall.EIO.Error()) {
 		t.Errorf("a read beside a Primary: %v", err)
 	}
@@ -129,8 +129,8 @@ func (h *host) is(role string) {
 	h.await(role, func(s *status) bool { return s.Role == role })
 }
 
-// sealed waits until the device is read-only, or writable.
-func (h *host) sealed(want bool) {
+// readOnly waits until the device is read-only, or writable.
+func (h *host) readOnly(want bool) {
 	h.t.Helper()
 	lab.Eventually(h.t, 30*time.Second, "read-only flag of "+h.dev(0), func() error {
 		flag, err := os.ReadFile("/sys/block/" + filepath.Base(h.dev(0)) + "/ro")
@@ -148,6 +148,6 @@ func (c *cluster) atRest() {
 		h.is("Secondary")
 	}
 	for _, h := range c.both() {
-		h.sealed(false)
+		h.readOnly(false)
 	}
 }

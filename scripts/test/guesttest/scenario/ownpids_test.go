@@ -55,7 +55,7 @@ func TestEcosystem_ContainerWithOwnPIDs(t *testing.T) {
 func TestEcosystem_SetReadWrite(t *testing.T) {
 	c := newPair(t, resource{})
 	c.a.adm("primary", "r0")
-	c.b.sealed(true)
+	c.b.readOnly(true)
 	c.b.Run("blockdev", "--setrw", c.b.dev(0))
 	c.b.Fails("dd", "if=/dev/urandom", "of="+c.b.dev(0), "bs=4096", "count=1", "conv=fsync")
 	c.b.logged(0, "writes were refused")

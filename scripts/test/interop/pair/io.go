@@ -15,7 +15,7 @@ import (
 // open opens the device as an application does. A node that is Secondary refuses
 // (kernel DRBD), or has a read-only device, which is as much as urbd can do.
 func (n *Node) open(flags int) (*os.File, error) {
-	if n.Kind == Urbd && ublk.Sealed(n.Minor) {
+	if n.Kind == Urbd && ublk.IsReadOnly(n.Minor) {
 		return nil, unix.EROFS
 	}
 	return os.OpenFile(n.Device(), flags|unix.O_DIRECT, 0)

@@ -8,14 +8,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ServeSeal is the main of a helper that makes the disk at path read-only, or writable, drops
+// ServeReadOnly is the main of a helper that makes the disk at path read-only, or writable, drops
 // what the page cache has read of it, and reports to ClaimDisk.
-func ServeSeal(path string, sealed bool, in io.Reader, out io.Writer) error {
+func ServeReadOnly(path string, readOnly bool, in io.Reader, out io.Writer) error {
 	h := &hold{path: path, fd: -1}
-	return h.serve(func() report { return refusal(nil, setSeal(path, sealed)) }, in, out)
+	return h.serve(func() report { return refusal(nil, setReadOnly(path, readOnly)) }, in, out)
 }
 
-func setSeal(path string, sealed bool) error {
+func setReadOnly(path string, readOnly bool) error {
 	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return fmt.Errorf("open %s: %w", path, err)
@@ -25,7 +25,7 @@ func setSeal(path string, sealed bool) error {
 		return fmt.Errorf("drop the page cache of %s: %w", path, err)
 	}
 	flag := 0
-	if sealed {
+	if readOnly {
 		flag = 1
 	}
 	if err := unix.IoctlSetPointerInt(fd, unix.BLKROSET, flag); err != nil {

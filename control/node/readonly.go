@@ -10,21 +10,21 @@ import (
 
 // ublk cannot refuse an open, and the page cache accepts a write without asking the daemon. So dd on a
 // Secondary would succeed, and its data would be lost. To prevent that, the block device of a
-// Secondary that cannot be promoted is made read-only, which this file calls sealed.
+// Secondary that cannot be promoted is made read-only.
 
-// sealState is the state on which the read-only flag and the page cache of a block device depend.
-type sealState struct {
+// accessState is the state on which the read-only flag and the page cache of a block device depend.
+type accessState struct {
 	known      bool
-	sealed     bool
+	readOnly   bool
 	readable   bool
 	resyncing  bool   // A resync is changing the data.
 	generation uint64 // The generation of the data.
 }
 
-// sealDevices sets or clears the read-only flags of the block devices, and drops their page cache where
-// peers change the data. A flag that an administrator has set stays until the sealState changes. The
+// updateReadOnlyFlags sets or clears the read-only flags of the block devices, and drops their page cache where
+// peers change the data. A flag that an administrator has set stays until the accessState changes. The
 // caller has the turn.
-func (r *resource) sealDevices(ctx context.Context) error {
+func (r *resource) updateReadOnlyFlags(ctx context.Context) error {
 	s := r.status()
 	primary := s.Role == state.Primary || r.isPrimary()
 	var errs []error
@@ -33,61 +33,61 @@ func (r *resource) sealDevices(ctx context.Context) error {
 		if v == nil || v.dev == nil || !v.dev.live {
 			continue
 		}
-		now := sealState{known: true, readable: true}
+		now := accessState{known: true, readable: true}
 		if !primary {
-			now = sealState{true, !s.MayWrite.OK() || r.whyOpensFail() != "", s.MayRead.OK(), st.Disk == state.Inconsistent, st.ExposedUUID}
+			now = accessState{true, !s.MayWrite.OK() || r.whyOpensFail() != "", s.MayRead.OK(), st.Disk == state.Inconsistent, st.ExposedUUID}
 		}
-		if now != v.dev.sealState {
-			errs = appendError(errs, r.seal(ctx, v, now, primary))
+		if now != v.dev.accessState {
+			errs = appendError(errs, r.setAccess(ctx, v, now, primary))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-func (r *resource) seal(ctx context.Context, v *volume, now sealState, primary bool) error {
+func (r *resource) setAccess(ctx context.Context, v *volume, now accessState, primary bool) error {
 	driver, err := r.n.ensureDriver(ctx)
 	if err != nil {
 		return err
 	}
-	was, sealed := v.dev.sealState, driver.Sealed(v.dev.id)
-	flips := sealed != now.sealed && (!was.known || was.sealed != now.sealed)
+	was, readOnly := v.dev.accessState, driver.IsReadOnly(v.dev.id)
+	flips := readOnly != now.readOnly && (!was.known || was.readOnly != now.readOnly)
 	cached := !primary && (r.n.uses([]*resource{r})[v.minor].Open || r.reading.Load()) // The last close empties the cache.
 	if flips || cached {
-		if err := driver.Seal(ctx, v.dev.id, sealed != flips); err != nil {
+		if err := driver.SetReadOnly(ctx, v.dev.id, readOnly != flips); err != nil {
 			return err
 		}
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	v.dev.sealState = now
-	close(r.sealChanged)
-	r.sealChanged = make(chan struct{})
+	v.dev.accessState = now
+	close(r.accessChanged)
+	r.accessChanged = make(chan struct{})
 	return nil
 }
 
-// isSealed reports whether the daemon has made a volume's block device read-only.
-func (r *resource) isSealed(v *volume) bool {
+// isReadOnly reports whether the daemon has made a volume's block device read-only.
+func (r *resource) isReadOnly(v *volume) bool {
 	r.mu.Lock()
-	ours := v.dev != nil && v.dev.sealState.sealed
+	ours := v.dev != nil && v.dev.accessState.readOnly
 	r.mu.Unlock()
 	driver, err := r.n.ensureDriver(r.life)
-	return ours && err == nil && driver.Sealed(int(v.minor))
+	return ours && err == nil && driver.IsReadOnly(int(v.minor))
 }
 
-// unsealPatience is how long a request waits for the read-only flag to be cleared. The wait needs a
+// writablePatience is how long a request waits for the read-only flag to be cleared. The wait needs a
 // limit, because clearing the flag needs the turn, and the goroutine that has the turn may be waiting
 // for this request.
-const unsealPatience = 3 * time.Second
+const writablePatience = 3 * time.Second
 
-// awaitUnsealed waits until the block device is writable. It returns false after unsealPatience.
-func (r *resource) awaitUnsealed(v *volume) bool {
-	ctx, cancel := context.WithTimeout(r.life, unsealPatience)
+// awaitWritable waits until the block device is writable. It returns false after writablePatience.
+func (r *resource) awaitWritable(v *volume) bool {
+	ctx, cancel := context.WithTimeout(r.life, writablePatience)
 	defer cancel()
 	for {
 		r.mu.Lock()
-		changed := r.sealChanged
+		changed := r.accessChanged
 		r.mu.Unlock()
-		if !r.isSealed(v) {
+		if !r.isReadOnly(v) {
 			return true
 		}
 		select {
