@@ -60,7 +60,7 @@ func (q *request) advice(code genl.RetCode) string {
 	case genl.SSNoQuorum:
 		return fmt.Sprintf("Too few nodes of %s are connected and able to vote. 'urbdadm health %[1]s' says which are missing.", res)
 	case genl.SSNoVerifyAlg:
-		return fmt.Sprintf("Add 'verify-alg sha256;' to the net section of %s, and run 'urbdadm adjust %[1]s' on all nodes.", res)
+		return fmt.Sprintf("All nodes need the same verify-alg. Write 'verify-alg sha256;' into the net section of %s, and run 'urbdadm adjust %[1]s' on all nodes.", res)
 	case genl.SSNeedConnection, genl.SSNoRemoteDisk:
 		return q.adviseOnPeerWithoutData()
 	case genl.SSResyncRunning, genl.ErrResizeResync:

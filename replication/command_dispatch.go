@@ -127,7 +127,7 @@ func (c *Core) onPeerCommand(d *Device, cmd *Command) {
 	case CmdPeerDeviceOpts:
 		p.conf = *cmd.PeerDev
 		p.reviewSlot()
-		if n.usable() && p.established() {
+		if n.usable() && p.established() && !n.verifyAlgDiffers() { // See netOpts.
 			p.sendSyncParam()
 		}
 		c.reply(cmd.ID, state.SSSuccess, "")
@@ -144,7 +144,8 @@ func (c *Core) onPeerCommand(d *Device, cmd *Command) {
 }
 
 // netOpts changes the net options of a connection. A connected peer is told by P_PROTOCOL_UPDATE and
-// P_SYNC_PARAM89.
+// P_SYNC_PARAM89. While its verify-alg differs, it gets the second packet only for a new algorithm. Otherwise two
+// nodes that change other options at once would swap their algorithms, and each would take them for equal.
 func (c *Core) netOpts(cmd *Command) {
 	n := c.connOf(cmd.Peer)
 	if n == nil {
@@ -152,11 +153,14 @@ func (c *Core) netOpts(cmd *Command) {
 		return
 	}
 	isTentative := n.net.Tentative // That is a flag of connect, and not an option.
+	tellsAlgs := !n.verifyAlgDiffers() || cmd.Net.VerifyAlg != n.net.VerifyAlg || cmd.Net.CsumsAlg != n.net.CsumsAlg
 	n.net = *cmd.Net
 	n.net.Tentative = isTentative
 	if n.usable() && n.session.KnowsProtocol() {
 		n.sendProtocol(wire.PProtocolUpdate)
-		n.eachPeerDevice(func(p *PeerDevice) { p.sendSyncParam() })
+		if tellsAlgs {
+			n.eachPeerDevice(func(p *PeerDevice) { p.sendSyncParam() })
+		}
 	}
 	c.reply(cmd.ID, state.SSSuccess, "")
 }

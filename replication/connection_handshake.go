@@ -310,15 +310,14 @@ func (c *Core) onProtocolUpdate(n *Connection, _ *PeerDevice, ev *Event) error {
 func (c *Core) onSyncParam(n *Connection, p *PeerDevice, ev *Event) error {
 	q := ev.Packet.SyncParam
 	if !p.established() {
-		switch {
-		case q.VerifyAlg != n.net.VerifyAlg:
-			n.giveUp(state.CauseVerifyAlgDiffers, fmt.Sprintf("Different verify-alg settings. me=%q peer=%q", n.net.VerifyAlg, q.VerifyAlg))
-		case q.CSumsAlg != n.net.CsumsAlg:
+		n.hearVerifyAlg(q.VerifyAlg)
+		if q.CSumsAlg != n.net.CsumsAlg {
 			n.giveUp(state.CauseCsumsAlgDiffers, fmt.Sprintf("Different csums-alg settings. me=%q peer=%q", n.net.CsumsAlg, q.CSumsAlg))
 		}
 		return nil
 	}
 	n.net.VerifyAlg, n.net.CsumsAlg = q.VerifyAlg, q.CSumsAlg
+	n.session.PeerVerifiesBy(q.VerifyAlg)
 	p.conf.ResyncRate = q.ResyncRate
 	p.conf.CPlanAhead, p.conf.CDelayTarget = q.CPlanAhead, q.CDelayTarget
 	p.conf.CFillTarget, p.conf.CMaxRate = q.CFillTarget, q.CMaxRate

@@ -209,6 +209,7 @@ const (
 	StVoteLost    // The record shows that this node has lost its vote. Why says what to do.
 	StDiskHangs   // The disk of a Primary hangs, so the shell is to give it up, and attach it again when its I/O has ended.
 	StBadSector   // DeviceStatus.Unreadable has changed. From is 1 if a range can be read again. Why says which.
+	StNoVerify    // The nodes have different values of verify-alg, so a verify is refused. Why names them.
 )
 
 // Transition is one change of state, for the log and for admin events.

@@ -59,8 +59,12 @@ func (n *Connection) sendProtocol(code wire.Code) {
 		AfterSB2P: n.net.AfterSB2P, ConnFlags: flags, TwoPrimaries: two, IntegrityAlg: n.net.IntegrityAlg}}
 }
 
-// sendSyncParam sends P_SYNC_PARAM89. A node without a disk sends the defaults.
+// sendSyncParam sends P_SYNC_PARAM89. A node without a disk sends the defaults. Once the volume is established, the
+// peer adopts our algorithms.
 func (p *PeerDevice) sendSyncParam() {
+	if p.established() {
+		p.conn.session.PeerVerifiesBy(p.conn.net.VerifyAlg)
+	}
 	conf := p.conf
 	if p.dev.disk < state.Negotiating {
 		conf = DefaultPeerDeviceConf()

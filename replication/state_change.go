@@ -66,7 +66,7 @@ func (c *Core) state(s *resource.State) {
 		if n != nil {
 			s.Conns[i] = resource.Connection{State: n.state, Role: n.role, Fencing: n.frozen, Known: true,
 				Fences: n.net.Fencing != FPDontCare, Stonith: n.net.Fencing == FPStonith,
-				TwoPrimaries: n.net.TwoPrimaries, Verifies: n.net.VerifyAlg != "", Refused: n.refused, Parting: n.session.IsEndAgreed()}
+				TwoPrimaries: n.net.TwoPrimaries, Verifies: n.net.VerifyAlg != "" && !n.verifyAlgDiffers(), Refused: n.refused, Parting: n.session.IsEndAgreed()}
 		}
 	}
 	for _, d := range c.vols {

@@ -35,7 +35,11 @@ func (p *PeerDevice) startVerify(cmd *Command) {
 		return
 	}
 	if rv := c.states().MayVerify(p.at()); !rv.OK() {
-		c.reply(cmd.ID, rv, "")
+		why := ""
+		if rv == state.SSNoVerifyAlg && p.conn.verifyAlgDiffers() {
+			why = p.conn.explainVerifyAlgs()
+		}
+		c.reply(cmd.ID, rv, why)
 		return
 	}
 	c.agree(p.conn, p, twopc.Request{Want: twopc.WantVerify}, func(rv state.RV) {
@@ -56,6 +60,28 @@ func (p *PeerDevice) startVerify(cmd *Command) {
 		}
 		c.reply(cmd.ID, rv, "")
 	})
+}
+
+// hearVerifyAlg notes the verify-alg that the peer names in a handshake. Only a verify needs the same on both nodes, so
+// the connection goes on, as in DRBD 9.3.5. Older peers end it, and then our warning is all that says why on this node.
+func (n *Connection) hearVerifyAlg(alg string) {
+	didDiffer := n.verifyAlgDiffers()
+	n.session.PeerVerifiesBy(alg)
+	if n.verifyAlgDiffers() && !didDiffer {
+		n.c.out.Trace = append(n.c.out.Trace, Transition{Kind: StNoVerify, Vol: -1, Conn: int(n.idx),
+			Cause: state.CauseVerifyAlgDiffers, Why: n.explainVerifyAlgs()})
+	}
+}
+
+// verifyAlgDiffers reports whether the peer is known to have another verify-alg, by which every block would seem to differ.
+func (n *Connection) verifyAlgDiffers() bool {
+	theirs, isKnown := n.session.PeerVerifyAlg()
+	return isKnown && theirs != n.net.VerifyAlg
+}
+
+func (n *Connection) explainVerifyAlgs() string {
+	theirs, _ := n.session.PeerVerifyAlg()
+	return fmt.Sprintf("Different verify-alg settings. me=%q peer=%q", n.net.VerifyAlg, theirs)
 }
 
 func (p *PeerDevice) becomeVerifyS(cmd *Command) {

@@ -101,7 +101,7 @@ var nextSteps = map[genl.RetCode]string{
 	genl.SSCWFailedByPeer:      "Run 'urbdadm health RESOURCE' on the peers. Their logs have the reason: journalctl -u urbd",
 	genl.SSDeviceInUse:         "Unmount the volume, or stop the programs that use it. 'urbdadm health RESOURCE' names them.",
 	genl.SSNoNetConfig:         "The resource has no connection yet. Set up what the configuration says: urbdadm adjust RESOURCE",
-	genl.SSNoVerifyAlg:         "Add 'net { verify-alg sha256; }' to the resource on both nodes, then run on both: urbdadm adjust RESOURCE",
+	genl.SSNoVerifyAlg:         "Write 'net { verify-alg sha256; }' into the resource on both nodes, then run on both: urbdadm adjust RESOURCE",
 	genl.SSNeedConnection:      "The peer is not connected. See why: urbdadm health RESOURCE",
 	genl.SSLowerThanOutdated:   "The disk is Inconsistent or detached. Only a detached disk needs to be outdated, which 'urbdadm outdate RESOURCE' does. See its state: urbdadm health RESOURCE",
 	genl.SSNotSupported:        "A peer cannot take part in this step. See the state of each: urbdadm health RESOURCE",

@@ -61,6 +61,7 @@ var kindNames = map[replication.StateKind]string{
 	replication.StVoteLost:   "this node has lost its vote",
 	replication.StDiskHangs:  "the disk hangs and is given up; it is attached again when it answers",
 	replication.StBadSector:  "bad sector",
+	replication.StNoVerify:   "the disks cannot be compared until both nodes have the same verify-alg",
 	replication.StTimedOut:   "a cluster-wide change was given up",
 	replication.StQuorum:     "quorum", replication.StOutrun: "others have gone on", replication.StOutOfSync: "online verify",
 }
@@ -97,7 +98,7 @@ func levelOf(t replication.Transition) zerolog.Level {
 	case t.Kind == replication.StConn && (conn.Lost() || conn == state.Disconnecting && t.Cause != state.CauseDisconnect),
 		t.Kind == replication.StDisk && state.Disk(t.To) == state.Failed:
 		return zerolog.WarnLevel
-	case t.Kind == replication.StVoteLost, t.Kind == replication.StDiskHangs, t.Kind == replication.StBadSector && t.From == 0,
+	case t.Kind == replication.StVoteLost, t.Kind == replication.StDiskHangs, t.Kind == replication.StNoVerify, t.Kind == replication.StBadSector && t.From == 0,
 		t.Kind == replication.StRecord && replication.Promise(t.To) != replication.PromiseRecord:
 		return zerolog.WarnLevel
 	}

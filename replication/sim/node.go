@@ -362,7 +362,7 @@ var stateKinds = map[replication.StateKind]string{
 	replication.StResyncPause: "isp", replication.StOutOfSync: "out-of-sync", replication.StSyncDone: "sync-done", replication.StCurrentUUID: "uuid", replication.StSize: "size",
 	replication.StQuorum: "quorum", replication.StOutrun: "outrun", replication.StTimedOut: "timed-out", replication.StRecord: "record",
 	replication.StWritesLost: "writes-lost", replication.StSetBack: "set-back", replication.StDiskHangs: "disk-hangs",
-	replication.StBadSector: "bad-sector",
+	replication.StBadSector: "bad-sector", replication.StNoVerify: "no-verify",
 }
 
 // Command gives a command to the core.

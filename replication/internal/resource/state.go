@@ -59,7 +59,7 @@ type Connection struct {
 	Fences       bool // The connection has a fencing policy.
 	Stonith      bool // That policy is resource-and-stonith.
 	TwoPrimaries bool // allow-two-primaries is set.
-	Verifies     bool // The connection has a verify-alg.
+	Verifies     bool // The connection has a verify-alg, and the peer has the same.
 	Parting      bool // A disconnect has been agreed on.
 	Refused      bool // The peer went on without us while we were resuming as Primary.
 }

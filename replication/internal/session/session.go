@@ -8,6 +8,9 @@ type Session struct {
 	isEndAgreed bool
 	isEndNews   bool // The session has begun, and ReportEnd has not been called.
 
+	peerVerifyAlg      string
+	knowsPeerVerifyAlg bool
+
 	peer    protocol
 	pings   pings
 	watch   watch
@@ -67,6 +70,14 @@ func (s *Session) PeerDiscards() bool { return s.peer.discards }
 
 // IsDryRun reports whether the peer only wants to see what the handshake would decide.
 func (s *Session) IsDryRun() bool { return s.peer.isDryRun }
+
+// PeerVerifiesBy notes the verify-alg that the peer has now.
+func (s *Session) PeerVerifiesBy(alg string) { s.peerVerifyAlg, s.knowsPeerVerifyAlg = alg, true }
+
+// PeerVerifyAlg returns that algorithm, which is "" if the peer has none. A witness never makes its own known.
+func (s *Session) PeerVerifyAlg() (alg string, isKnown bool) {
+	return s.peerVerifyAlg, s.knowsPeerVerifyAlg
+}
 
 func (s *Session) mustLast() {
 	if !s.lasts {
