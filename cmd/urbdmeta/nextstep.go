@@ -25,8 +25,8 @@ func (c *call) nextStep(err error) string {
 	otherwise := "Remove that cause, and repeat the command."
 	if bad, ok := errors.AsType[*md.Error](err); ok {
 		otherwise = c.adviseOnMetaData(bad.Problem)
-		if bad.Unsettled {
-			otherwise = "Only if that DRBD cannot be run any more, give up its notes on the bitmap: " + c.commandFor("clear-unknown-flags")
+		if bad.Steps != "" {
+			otherwise = "Only if that DRBD cannot be run any more, give up what it has noted: " + c.commandFor("clear-unknown-flags")
 		}
 	} else if c.dev != nil {
 		otherwise = fmt.Sprintf("Check that %s is the right disk, and that 'dmesg' shows no errors of it.", c.device)

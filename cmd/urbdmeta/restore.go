@@ -39,7 +39,7 @@ func (c *call) parseDump() (*mdfile.Image, error) {
 	if err != nil {
 		return nil, err
 	}
-	return img, img.Super.CheckFlags()
+	return img, img.Admit()
 }
 
 func (c *call) verifyDump() error {

@@ -41,7 +41,7 @@ func (c *call) clearUnknownFlags() error {
 	if !c.confirmed("Do you want to clear the unknown flags?") {
 		return c.cancelled()
 	}
-	if err := f.Store(); err != nil {
+	if err := f.DropUnknown(); err != nil {
 		return err
 	}
 	fmt.Fprintln(c.stdout, "The unknown flags are cleared.")

@@ -26,7 +26,7 @@ func TestUnknownFeature(t *testing.T) {
 		must(t, tool("create-md", "1"))
 		must(t, tool("set-gi", "--node-id=1", "1110:2220"))
 		on(t, name, md.Internal, func(f *mdfile.File) {
-			if _, err := f.Device.WriteAt([]byte{0x06}, int64(f.Layout.Superblock)+0x1f); err != nil {
+			if _, err := f.Device.WriteAt([]byte{0x16}, int64(f.Layout.Superblock)+0x1f); err != nil {
 				t.Fatal(err)
 			}
 		})
@@ -36,7 +36,7 @@ func TestUnknownFeature(t *testing.T) {
 		_, before := ends(t, name)
 		for _, line := range []string{"dump-md", "apply-al", "invalidate", "check-resize", "add-slots 2", "set-gi --node-id=1 4"} {
 			r := tool(strings.Fields(line)...)
-			if r.code != 1 || !strings.Contains(r.stderr, "field features is 0x6") || strings.Contains(r.stderr, "No valid meta data") {
+			if r.code != 1 || !strings.Contains(r.stderr, "field features is 0x16") || strings.Contains(r.stderr, "No valid meta data") {
 				t.Errorf("%s: %+v", line, r)
 			}
 		}

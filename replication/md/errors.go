@@ -22,8 +22,8 @@ type Error struct {
 	Problem Problem
 	Detail  string
 
-	// Unsettled goes with UnknownFeature. The flags are known, and the disk would be accepted if it were in sync.
-	Unsettled bool
+	// Steps go with UnknownFeature if the flags are known. They say what to do under DRBD so that the disk is accepted.
+	Steps string
 }
 
 // texts holds the message for each problem, in the words of DRBD's tools where those fit. DRBD also prints "No valid
@@ -51,10 +51,8 @@ const (
 
 // Error returns DRBD's message for the problem and what was found.
 func (e *Error) Error() string {
-	if e.Unsettled {
-		return "These meta data of DRBD 9.2.20, 9.3.4 or later cannot be taken over yet: " + e.Detail + ".\n" +
-			"Bring the resource up with that DRBD, connect all nodes, and wait until 'drbdsetup status --statistics' shows out-of-sync:0 for each peer with a disk.\n" +
-			"Then demote the Primary, run 'drbdadm down RESOURCE' on this node, and after that 'urbdadm up RESOURCE'."
+	if e.Steps != "" {
+		return "These meta data of DRBD 9.2.20, 9.3.4 or later cannot be taken over yet: " + e.Detail + ".\n" + e.Steps
 	}
 	if e.Detail == "" {
 		return texts[e.Problem]
@@ -84,5 +82,16 @@ func refuse(p Problem, format string, args ...any) error {
 }
 
 func refuseUnsettled(format string, args ...any) error {
-	return &Error{Problem: UnknownFeature, Detail: fmt.Sprintf(format, args...), Unsettled: true}
+	return &Error{Problem: UnknownFeature, Detail: fmt.Sprintf(format, args...), Steps: "Bring the resource up with that DRBD, " +
+		"connect all nodes, and wait until 'drbdsetup status --statistics' shows out-of-sync:0 for each peer with a disk.\n" +
+		"Blocks that a verify has found need 'drbdadm invalidate --reset-bitmap=no RESOURCE' on the node that is wrong, " +
+		"and a node that has left for good needs 'drbdsetup forget-peer RESOURCE NODE-ID'.\n" +
+		"Then demote the Primary, run 'drbdadm down RESOURCE' on this node, and after that 'urbdadm up RESOURCE'."}
+}
+
+func refuseBookmark() error {
+	return &Error{Problem: UnknownFeature, Detail: "they track changed blocks for a backup, which urbd does not continue",
+		Steps: "Bring the resource up with that DRBD, and run 'drbdadm cbt-stop RESOURCE/VOLUME'. The next backup that counts on " +
+			"the tracking has to be a full one.\nThen run 'drbdadm down RESOURCE' on this node, and after that 'urbdadm up RESOURCE'. " +
+			"Without DRBD, 'urbdadm clear-unknown-flags RESOURCE' ends the tracking."}
 }

@@ -12,20 +12,29 @@ import "slices"
 // Both are statements about set bits. urbd does not keep them, so it takes such a disk only if no peer's slot has a
 // set bit, and none would get one at the attach. It then clears the feature flags, as an older DRBD does, and by
 // that tells a later DRBD not to trust the notes.
+//
+// Each later feature flag so far also says only that its writer keeps a field up to date, and is cleared in the same
+// way. DRBD then ignores that field:
+//
+//   - DRBD_MDFF_CBT, of 9.3.5: the bookmark, which matters only while it is in use. See bookmark.go.
+//   - DRBD_MDFF_HISTORY_ORDERED: history_ordered, the number of history UUIDs whose order is known. 0 claims nothing.
 
 const (
 	offFeatures        = 0x18
-	provenanceFeatures = 1<<0 | 1<<1 // DRBD_MDFF_DIVERGENCE_BITMAP, DRBD_MDFF_BITMAP_AUTHORITATIVE
+	off9HistoryOrdered = 0x68
+
+	featureDivergenceBitmap    = 1 << 0
+	featureBitmapAuthoritative = 1 << 1
+	featureCBT                 = 1 << 2
+	featureHistoryOrdered      = 1 << 3
+
+	provenanceFeatures = featureDivergenceBitmap | featureBitmapAuthoritative | featureCBT | featureHistoryOrdered
 
 	provenancePeerFlags PeerFlags = 1<<5 | 1<<6
-
-	// With a third feature, DRBD_MDFF_CBT, a spare slot tracks changed blocks for backups. Its bookmark follows
-	// the history UUIDs. urbd would give that slot to a new peer, so it refuses the feature and the bookmark.
-	off9Bookmark = off9History + 8*HistoryUUIDs
 )
 
-// HasProvenance reports whether a superblock of BlockSize bytes has flags by which DRBD 9.2.20 and 9.3.4 say where
-// the bits of the bitmap come from. Decode leaves those flags out, and Encode does not write them.
+// HasProvenance reports whether a superblock of BlockSize bytes has any of these flags and fields, so that DRBD 9.2.20,
+// 9.3.4 or a later one has written it. Decode leaves them out, and Encode does not write them.
 func HasProvenance(block []byte) bool {
 	return slices.ContainsFunc(flagFieldsOf(block), func(f flagField) bool { return f.get(block)&f.provenance != 0 })
 }

@@ -2,6 +2,7 @@ package md
 
 import (
 	"fmt"
+	"math"
 	"strings"
 )
 
@@ -37,9 +38,9 @@ func listFlagFields09() []flagField {
 		{"reserved_u64[0]", 0x20, 8, 0, 0},
 		{"reserved_u64[1]", 0x28, 8, 0, 0},
 		{"flags", offFlags, 4, uint64(knownFlags), 0},
-		{"reserved_u32[0]", 0x68, 4, 0, 0},
+		{"history_ordered", off9HistoryOrdered, 4, 0, math.MaxUint32},
 		{"reserved_u32[1]", 0x6c, 4, 0, 0},
-		{"cbt_bookmark.id", off9Bookmark, 8, 0, 0},
+		{"cbt_bookmark.flags", off9BookmarkFlags, 4, 0, uint64(bookmarkNotes)},
 	}
 	for n := range MaxNodes {
 		fields = append(fields, flagField{peerFlagsName(n), off9Peers + n*peerBytes + offPeerFlags, 4, uint64(knownPeerFlags), uint64(provenancePeerFlags)})
@@ -87,8 +88,11 @@ func (u unknownFlags) err() error {
 	return refuse(UnknownFeature, "%s", strings.Join(u, "; "))
 }
 
-// checkBlockFlags refuses a superblock of version 8 or 9 that has unknown flags.
+// checkBlockFlags refuses a superblock of version 8 or 9 that has unknown flags, or a bookmark in use.
 func checkBlockFlags(block []byte) error {
+	if _, isInUse := BookmarkSlot(block); isInUse {
+		return refuseBookmark()
+	}
 	var found unknownFlags
 	for _, f := range flagFieldsOf(block) {
 		found.check(f.name, f.get(block), f.known|f.provenance)
@@ -96,15 +100,28 @@ func checkBlockFlags(block []byte) error {
 	return found.err()
 }
 
-// CheckFlags returns an *Error, UnknownFeature, if sb has an unknown flag. It is for a
-// superblock that did not come from Decode.
-func (sb *Superblock) CheckFlags() error {
-	var found unknownFlags
-	found.check("flags", uint64(sb.Flags), uint64(knownFlags))
-	for n := range sb.Peers {
-		found.check(peerFlagsName(n), uint64(sb.Peers[n].Flags), uint64(knownPeerFlags))
+// AdmitDumped does for a superblock that comes from a dump what Decode and CheckSettled do for one on a disk: it returns
+// an *Error with the problem UnknownFeature, or removes the flags of HasProvenance. features and bookmark are the fields
+// of the dump for which sb has no place, and marked is that of CheckSettled.
+func (sb *Superblock) AdmitDumped(features uint64, bookmark BookmarkFlags, marked func(slot int) uint64) error {
+	if bookmark&bookmarkInUse != 0 {
+		return refuseBookmark()
 	}
-	return found.err()
+	var found unknownFlags
+	found.check("features", features, provenanceFeatures)
+	found.check("flags", uint64(sb.Flags), uint64(knownFlags))
+	found.check("cbt_bookmark.flags", uint64(bookmark), uint64(bookmarkNotes))
+	hasProvenance := features != 0
+	for n := range sb.Peers {
+		flags := &sb.Peers[n].Flags
+		hasProvenance = hasProvenance || *flags&provenancePeerFlags != 0
+		*flags &^= provenancePeerFlags
+		found.check(peerFlagsName(n), uint64(*flags), uint64(knownPeerFlags))
+	}
+	if err := found.err(); err != nil || !hasProvenance {
+		return err
+	}
+	return sb.CheckSettled(marked)
 }
 
 // ClearUnknown removes from a superblock of BlockSize bytes all flags for which Decode

@@ -26,8 +26,10 @@ func TestUnknownFlagsAreRefused(t *testing.T) {
 		bits    byte
 		want    string
 	}{
-		{V09, 0x1f, 0x07, "field features is 0x7, of which 0x4 is unknown"},
-		{V09, 0x577, 0x01, "field cbt_bookmark.id is 0x1,"},
+		{V09, 0x1f, 0x1f, "field features is 0x1f, of which 0x10 is unknown"},
+		{V09, 0x593, 0x01, "drbdadm cbt-stop"},
+		{V09, 0x593, 0x03, "drbdadm cbt-stop"},
+		{V09, 0x593, 0x08, "field cbt_bookmark.flags is 0x8,"},
 		{V09, 0x18, 0x80, "field features is 0x8000000000000000,"},
 		{V09, 0x27, 0x01, "field reserved_u64[0] is 0x1,"},
 		{V09, 0x6f, 0x02, "field reserved_u32[1] is 0x2,"},

@@ -38,7 +38,7 @@ type File struct {
 // is an I/O error.
 func Open(p Place) (*File, error) { return openWith(p, func([]byte) {}) }
 
-// OpenIgnoringUnknown is Open for meta data that may have unknown flags. Store then writes
+// OpenIgnoringUnknown is Open for meta data that may have unknown flags. DropUnknown then writes
 // them without those flags.
 func OpenIgnoringUnknown(p Place) (*File, error) { return openWith(p, md.ClearUnknown) }
 

@@ -14,6 +14,10 @@ import (
 type Image struct {
 	Super   md.Superblock
 	Bitmaps [][]Run
+
+	// Later versions of drbdmeta print these two. They are checked, and never stored.
+	features uint64
+	bookmark md.BookmarkFlags
 }
 
 // Run is a 64-bit word of a bitmap slot that repeats Count times. Bit 0 of the word is its lowest block.
@@ -88,6 +92,7 @@ var keywords = map[string]bool{
 	"peer": true, "bitmap-index": true, "bitmap-uuid": true, "bitmap-dagtag": true, "history-uuids": true,
 	"uuid": true, "la-size-sect": true, "bm-byte-per-bit": true, "device-uuid": true, "la-peer-max-bio-size": true,
 	"al-stripes": true, "al-stripe-size-4k": true, "bitmap": true, "bm": true, "times": true,
+	"features": true, "cbt-bookmark": true, "id": true, "since": true,
 }
 
 func (p *parser) keyword(w string) {
@@ -198,6 +203,10 @@ func (p *parser) image09() {
 		sb.Members = p.hex64()
 		p.punct(";")
 	}
+	if p.isKeyword("features") {
+		p.img.features = p.hex64()
+		p.punct(";")
+	}
 	p.peers()
 	p.keyword("history-uuids")
 	p.punct("{")
@@ -206,6 +215,9 @@ func (p *parser) image09() {
 		p.punct(";")
 	}
 	p.punct("}")
+	if p.isKeyword("cbt-bookmark") {
+		p.bookmark()
+	}
 	p.common()
 	for slot := range int(sb.MaxPeers) {
 		p.keyword("bitmap")
@@ -216,6 +228,18 @@ func (p *parser) image09() {
 		p.punct("]")
 		p.bitmap()
 	}
+}
+
+// bookmark reads the bookmark of changed block tracking, of which only the flags matter.
+func (p *parser) bookmark() {
+	p.punct("{")
+	p.stmt64("id")
+	p.stmt64("bitmap-uuid")
+	p.stmt64("bitmap-dagtag")
+	p.stmtNumber("since", math.MinInt64, math.MaxInt64)
+	p.img.bookmark = md.BookmarkFlags(p.stmtFlags())
+	p.stmtNumber("bitmap-index", -1, md.MaxNodes-1)
+	p.punct("}")
 }
 
 // peers reads one record for each node id, in any order.

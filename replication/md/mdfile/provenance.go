@@ -2,30 +2,83 @@ package mdfile
 
 import (
 	"fmt"
+	"math/bits"
 
-	"github.com/urbd/urbd/replication/bitmap"
 	"github.com/urbd/urbd/replication/md"
+	"github.com/urbd/urbd/replication/unit"
 )
 
 // checkSettled reads the bitmap for md.CheckSettled.
 func (f *File) checkSettled() error {
-	bits, err := f.LoadSparseBitmap(bitmap.Options{})
+	b, err := f.LoadBitmap()
 	if err != nil {
 		return err
 	}
-	defer bits.Release()
-	return f.Super.CheckSettled(bits.Weight)
+	defer b.Release()
+	return f.Super.CheckSettled(b.Weight)
+}
+
+// Admit refuses a dump if Open would refuse the disk that it was made of, and removes the flags of md.HasProvenance.
+func (img *Image) Admit() error {
+	return img.Super.AdmitDumped(img.features, img.bookmark, img.markedBlocks)
+}
+
+// markedBlocks returns how many blocks of 4 KiB a slot marks. It leaves out the bits beyond the agreed size, which
+// drbdmeta sets at times.
+func (img *Image) markedBlocks(slot int) uint64 {
+	if slot >= len(img.Bitmaps) {
+		return 0 // Restore refuses a peer with such a slot.
+	}
+	var marked uint64
+	left := uint64(img.Super.Bits())
+	for _, run := range img.Bitmaps[slot] {
+		whole := min(run.Count, left/64)
+		marked += whole * uint64(bits.OnesCount64(run.Word))
+		left -= whole * 64
+		if whole < run.Count {
+			marked += uint64(bits.OnesCount64(run.Word & (1<<left - 1)))
+			break
+		}
+	}
+	return marked * uint64(img.Super.BytesPerBit/unit.BlockSize)
 }
 
 // DropProvenance stores the superblock if the one on the device has the flags of md.HasProvenance. That has to happen
 // before the first bit is set: DRBD would take the flags for a statement about that bit, and Open would refuse the disk.
 func (f *File) DropProvenance() error {
-	block := make([]byte, md.BlockSize)
-	if _, err := f.Device.ReadAt(block, int64(f.Layout.Superblock)); err != nil {
-		return fmt.Errorf("reading the superblock at byte %d: %w", f.Layout.Superblock, err)
-	}
-	if !md.HasProvenance(block) {
-		return nil
+	block, err := f.storedSuper()
+	if err != nil || !md.HasProvenance(block) {
+		return err
 	}
 	return f.Store()
+}
+
+// DropUnknown stores the superblock of a File from OpenIgnoringUnknown. If a slot has tracked changed blocks, it first
+// gets all its bits set: it is a spare slot again, and those must have every write since day 0.
+func (f *File) DropUnknown() error {
+	block, err := f.storedSuper()
+	if err != nil {
+		return err
+	}
+	if slot, isInUse := md.BookmarkSlot(block); isInUse && slot >= 0 && slot < int(f.Super.MaxPeers) {
+		b, err := f.LoadBitmap()
+		if err != nil {
+			return err
+		}
+		defer b.Release()
+		b.SetAll(slot)
+		if err := f.StoreBitmap(b); err != nil {
+			return err
+		}
+	}
+	return f.Store()
+}
+
+// storedSuper returns the superblock as it is on the device.
+func (f *File) storedSuper() ([]byte, error) {
+	block := make([]byte, md.BlockSize)
+	if _, err := f.Device.ReadAt(block, int64(f.Layout.Superblock)); err != nil {
+		return nil, fmt.Errorf("reading the superblock at byte %d: %w", f.Layout.Superblock, err)
+	}
+	return block, nil
 }

@@ -33,10 +33,10 @@ type Restored struct {
 // meta data clean whatever the dump says. That matters because drbdmeta 9.22 dumps version 8 without flags. Mirrors
 // meta_restore_md.
 func (img *Image) Restore(p Place, ring *actlog.Ring) (*File, Restored, error) {
-	sb := img.Super
-	if err := sb.CheckFlags(); err != nil {
+	if err := img.Admit(); err != nil {
 		return nil, Restored{}, err
 	}
+	sb := img.Super
 	sb.ALExtents = freshALExtents
 	sb.Flags |= md.ALClean
 	if ring != nil {

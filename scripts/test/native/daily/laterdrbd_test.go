@@ -8,7 +8,7 @@ import (
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-// A disk with the feature flags of DRBD 9.3.4 is refused while it owes blocks to its peer, and attaches once it is in sync.
+// A disk with the feature flags of DRBD 9.3.5 is refused while it owes blocks to its peer, and attaches once it is in sync.
 func TestDiskOfLaterDRBD(t *testing.T) {
 	const features = diskMB<<20 - 4096 + 0x1f
 	c := native.New(t, native.Options{DiskMB: diskMB})
@@ -28,7 +28,7 @@ func TestDiskOfLaterDRBD(t *testing.T) {
 	client.Close()
 	adm(a, "down r0")
 
-	setFeatures("3")
+	setFeatures("7")
 	before := a.Run("cksum", a.Disk(0).Path)
 	refused(t, a, "up r0", "8 KiB are marked as out of sync with node-id 1")
 	refused(t, a, "up r0", "run 'drbdadm down RESOURCE' on this node, and after that 'urbdadm up RESOURCE'.")
@@ -40,7 +40,7 @@ func TestDiskOfLaterDRBD(t *testing.T) {
 	c.Each(func(n *native.Node) { adm(n, "up r0") })
 	c.InSync()
 	adm(a, "down r0")
-	setFeatures("3")
+	setFeatures("7")
 	adm(a, "up r0")
 	c.InSync()
 	if received := a.Figures(0).Received; received != 0 {

@@ -81,7 +81,7 @@ const endResyncs = "urbdadm resume-sync r0:beta || true; urbdadm wait-sync r0:be
 // setUnknownFlag returns a script that sets a bit in the field "features" of a volume's superblock.
 func setUnknownFlag(volume int) string {
 	const features = diskMB<<20 - 4096 + 0x1f
-	return fmt.Sprintf(`printf '\4' | dd of=${alpha.disk%d} bs=1 seek=%d conv=fsync status=none;`, volume, features)
+	return fmt.Sprintf(`printf '\20' | dd of=${alpha.disk%d} bs=1 seek=%d conv=fsync status=none;`, volume, features)
 }
 
 // interrupter stands in for a lower tool. It kills urbdadm when as many steps are done as /run/steps says.
