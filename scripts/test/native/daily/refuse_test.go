@@ -310,7 +310,7 @@ func TestUnknownFlagIsRefused(t *testing.T) {
 	c := native.New(t, native.Options{Nodes: []string{"alpha"}, DiskMB: diskMB, Down: true})
 	a := c.Nodes[0]
 	a.Shell(c.Expand(setUnknownFlag(0)))
-	const want = "field features is 0x4"
+	const want = "field features is 0x10"
 	before := a.Run("cksum", a.Disk(0).Path)
 	refused(t, a, "up r0", want)
 	adm(a, "adjust --skip-disk r0")
