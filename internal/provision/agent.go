@@ -19,6 +19,7 @@ import (
 	"github.com/urbd/urbd/control/netlink"
 	"github.com/urbd/urbd/internal/backup/restore"
 	"github.com/urbd/urbd/internal/proc/program"
+	"github.com/urbd/urbd/internal/proc/systemd"
 	"github.com/urbd/urbd/internal/remote"
 )
 
@@ -140,12 +141,11 @@ func (s *survey) carrier() *diskFacts {
 func (a *agent) bringUp() error {
 	var err error
 	if a.survey.Systemd {
-		unit := "urbd@" + a.job.Resource + ".service"
-		if err = run("systemctl", "enable", "--now", "urbd.service", unit); err != nil {
-			return fmt.Errorf("%w\n'journalctl -u urbd -u %s' there says why", err, unit)
+		if err = enableAndStart("urbd.service", a.unit()); err != nil {
+			return fmt.Errorf("%w\n'journalctl -u urbd -u %s' there says why", err, a.unit())
 		}
 		// An administrator may have masked the timer. Whatever keeps it off, health tells when a scrub is overdue.
-		_ = run("systemctl", "enable", "--now", "urbd-scrub.timer")
+		_ = enableAndStart("urbd-scrub.timer")
 	} else if _, down := daemonResources(a.job.Resource); down != nil {
 		err = a.startDaemon()
 	}
@@ -153,6 +153,13 @@ func (a *agent) bringUp() error {
 		return err
 	}
 	return run(a.self, "adjust", a.job.Resource)
+}
+
+func enableAndStart(units ...string) error {
+	if err := systemd.Enable(context.Background(), units...); err != nil {
+		return err
+	}
+	return systemd.Start(context.Background(), units...)
 }
 
 // startDaemon starts the urbd that lies beside urbdadm, in a session of its own.

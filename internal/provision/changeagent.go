@@ -1,6 +1,7 @@
 package provision
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -20,6 +21,7 @@ import (
 	"github.com/urbd/urbd/internal/backup/repeater"
 	"github.com/urbd/urbd/internal/folders"
 	"github.com/urbd/urbd/internal/ondisk/votes"
+	"github.com/urbd/urbd/internal/proc/systemd"
 	"github.com/urbd/urbd/internal/service"
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
@@ -155,8 +157,10 @@ func (a *agent) takeLock() (err error) {
 
 func (a *agent) unit() string { return "urbd@" + a.job.Resource + ".service" }
 
-func (a *agent) unitIs(state string) bool {
-	return a.survey.Systemd && run("systemctl", "is-"+state, "--quiet", a.unit()) == nil
+// unitState returns false twice on a machine without systemd.
+func (a *agent) unitState() (isEnabled, isActive bool) {
+	unit, _ := systemd.Properties(context.Background(), a.unit())
+	return systemd.IsEnabled(unit["UnitFileState"]), unit["ActiveState"] == "active" || unit["ActiveState"] == "reloading"
 }
 
 // enrol comes before the node gets its file, because a later run takes a node with a file for one that is set up.
@@ -164,7 +168,7 @@ func (a *agent) enrol() error {
 	if !a.survey.Systemd {
 		return nil
 	}
-	return run("systemctl", "enable", "urbd.service", a.unit())
+	return systemd.Enable(context.Background(), "urbd.service", a.unit())
 }
 
 func (a *agent) removeVotes() error {
@@ -178,11 +182,11 @@ func (a *agent) removeVotes() error {
 // adjust enables no unit that is not enabled, because a cluster manager may be the one who starts the resource.
 func (a *agent) adjust(skipDisk bool) error {
 	running, err := daemonResources(a.job.Resource)
-	switch {
-	case len(running) == 0 && !skipDisk && a.unitIs("enabled"):
+	switch isEnabled, _ := a.unitState(); {
+	case len(running) == 0 && !skipDisk && isEnabled:
 		return a.bringUp()
 	case err != nil && a.survey.Systemd:
-		err = run("systemctl", "start", "urbd.service")
+		err = systemd.Start(context.Background(), "urbd.service")
 	case err != nil:
 		err = a.startDaemon()
 	}
@@ -254,8 +258,11 @@ func (a *agent) takeDown() error {
 	if err == nil && r != nil {
 		err = run(a.self, "down", a.job.Resource)
 	}
-	if err == nil && (a.unitIs("enabled") || a.unitIs("active")) {
-		err = run("systemctl", "disable", "--now", a.unit())
+	if isEnabled, isActive := a.unitState(); err != nil || !isEnabled && !isActive {
+		return err
 	}
-	return err
+	if err := systemd.Disable(context.Background(), a.unit()); err != nil {
+		return err
+	}
+	return systemd.Stop(context.Background(), a.unit())
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/config"
 	"github.com/urbd/urbd/internal/health/machine"
-	"github.com/urbd/urbd/internal/proc/program"
+	"github.com/urbd/urbd/internal/proc/systemd"
 	"github.com/urbd/urbd/internal/textfile"
 	"github.com/urbd/urbd/replication/md"
 )
@@ -56,7 +56,7 @@ func (a *agent) surveyNode() (s *survey, isUp bool, err error) {
 		addr, _ := netip.ParseAddr(words[2]) // Without an address, the plan asks for one.
 		s.Address = addr.Unmap()
 	}
-	s.Systemd = program.HasSystemd()
+	s.Systemd = systemd.IsRunning()
 	if err := a.surveyConfig(s); err != nil {
 		return nil, false, err
 	}

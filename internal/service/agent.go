@@ -10,6 +10,7 @@ import (
 
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/proc/program"
+	"github.com/urbd/urbd/internal/proc/systemd"
 	"github.com/urbd/urbd/internal/remote"
 	"github.com/urbd/urbd/internal/service/promoter"
 	"github.com/urbd/urbd/internal/service/servicefile"
@@ -171,7 +172,7 @@ func install(ctx context.Context, name string, s *servicefile.Service) error {
 	if err != nil {
 		return err
 	}
-	if err := program.Systemctl(ctx, "enable", promoter.Unit(name)); err != nil { // This also has systemd read the files.
+	if err := systemd.Enable(ctx, promoter.Unit(name)); err != nil { // This also has systemd read the files.
 		return err
 	}
 	if !promoter.IsHere(name) {
@@ -182,7 +183,7 @@ func install(ctx context.Context, name string, s *servicefile.Service) error {
 	if err := servicefile.Write(name, s); err != nil {
 		return err
 	}
-	return program.Systemctl(ctx, "start", promoter.Unit(name))
+	return systemd.Start(ctx, promoter.Unit(name))
 }
 
 // setMode starts a promoter that is missing, because only a promoter stops the service.
@@ -194,7 +195,7 @@ func setMode(ctx context.Context, name string, mode servicefile.Mode) error {
 	if err := servicefile.Write(name, s.InMode(mode)); err != nil || !promoter.IsHere(name) {
 		return err
 	}
-	return program.Systemctl(ctx, "start", promoter.Unit(name))
+	return systemd.Start(ctx, promoter.Unit(name))
 }
 
 // RemoveHere takes the service of a resource from this node, if it has one.
@@ -203,7 +204,7 @@ func RemoveHere(name string) error {
 	if !servicefile.Exists(name) {
 		return nil
 	}
-	if err := program.Systemctl(ctx, "stop", promoter.Unit(name)); err != nil {
+	if err := systemd.Stop(ctx, promoter.Unit(name)); err != nil {
 		return err
 	}
 	if promoter.IsHere(name) {
@@ -212,7 +213,7 @@ func RemoveHere(name string) error {
 	if _, err := promoter.Fence(ctx, name, nil); err != nil {
 		return err
 	}
-	if err := program.Systemctl(ctx, "disable", promoter.Unit(name)); err != nil { // This also has systemd read the files.
+	if err := systemd.Disable(ctx, promoter.Unit(name)); err != nil { // This also has systemd read the files.
 		return err
 	}
 	return errors.Join(os.RemoveAll(servicefile.RunPath(name, "")), servicefile.RemoveHistory(name), os.Remove(servicefile.Path(name)))

@@ -9,7 +9,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/genl"
-	"github.com/urbd/urbd/internal/proc/program"
+	"github.com/urbd/urbd/internal/proc/systemd"
 	"github.com/urbd/urbd/internal/service/promoter"
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
@@ -32,7 +32,7 @@ func (s *state) check(ctx context.Context, name string, want *servicefile.Servic
 	if why := promoter.Unfit(r); why != "" {
 		return fmt.Errorf("%s", why)
 	}
-	if !program.HasSystemd() {
+	if !systemd.IsRunning() {
 		return errors.New("this node does not run systemd, which a service needs. Use a cluster manager instead")
 	}
 	fitness, err := promoter.CheckNode(ctx, r, want, promoter.IsHere(name))

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/urbd/urbd/internal/proc/systemd"
 	"github.com/urbd/urbd/internal/service/promoter"
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
@@ -53,7 +54,7 @@ func (s *state) checkOrder(ctx context.Context, name string, units []string) err
 	}
 	var after [][]string // It has the units that each of the earlier ones follows.
 	for _, later := range units {
-		all, err := promoter.Properties(ctx, later)
+		all, err := systemd.Properties(ctx, later)
 		if err != nil {
 			return err
 		}

@@ -72,6 +72,7 @@ var rules = []rule{
 	{dir: "internal", allow: []string{"internal/...", "replication/..."}},
 	{dir: "internal/cli/terminal", allow: []string{unix}},
 	{dir: "internal/proc/memory", allow: []string{unix}},
+	{dir: "internal/proc/systemd", allow: []string{"github.com/coreos/go-systemd/v22/dbus"}},
 	{dir: "internal/proc/umh", allow: []string{unix}},
 	{dir: "internal/remote", allow: []string{"internal/cli/..."}},
 	{dir: "internal/ondisk/votes", allow: []string{unix}},
@@ -157,7 +158,7 @@ var pureParts = []string{
 var toolParts = []string{
 	"internal/...", "control", "control/client", "control/config", "control/genl", "control/netlink",
 	"replication/bitmap", "replication/forecast", "replication/md/...", "replication/unit", "replication/uuid", "ublk/nbd",
-	"github.com/coreos/go-systemd/v22/...", "github.com/klauspost/compress/zstd", unix, zerolog,
+	"github.com/coreos/go-systemd/v22/unit", "github.com/klauspost/compress/zstd", unix, zerolog,
 }
 
 // standingParts are the values in which the rules of a cluster are written.

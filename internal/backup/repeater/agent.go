@@ -13,7 +13,7 @@ import (
 	"github.com/urbd/urbd/internal/backup"
 	"github.com/urbd/urbd/internal/backup/farcopy"
 	"github.com/urbd/urbd/internal/backup/folder"
-	"github.com/urbd/urbd/internal/proc/program"
+	"github.com/urbd/urbd/internal/proc/systemd"
 	"github.com/urbd/urbd/internal/remote"
 	"github.com/urbd/urbd/internal/service"
 	"github.com/urbd/urbd/internal/service/promoter"
@@ -117,8 +117,11 @@ func (q *request) do(ctx context.Context, r *reply) (err error) {
 
 // check returns nil for a folder that is yet to be made.
 func (q *request) check(ctx context.Context) (*folder.Listing, error) {
-	if err := program.Systemctl(ctx, "cat", farcopy.Unit(q.Resource)); err != nil {
+	if unit, err := systemd.States(ctx, farcopy.Unit(q.Resource)); err != nil {
 		return nil, fmt.Errorf("%w. --every needs systemd, and the units of urbd's package. Install that, or repeat the backup with cron", err)
+	} else if len(unit) == 1 && unit[0].LoadState != "loaded" {
+		return nil, fmt.Errorf("the unit %s is %s. --every needs the units of urbd's package. Install that, or repeat the backup with cron",
+			unit[0].Name, unit[0].LoadState)
 	}
 	place, err := backup.ParsePlace(q.Schedule.Folder)
 	if err != nil {
@@ -182,17 +185,17 @@ func (q *request) install(ctx context.Context) error {
 	}
 	if old := farcopy.Look(q.Resource); old == nil || old.Unreadable != nil || !old.Equal(s) || old.FolderID != s.FolderID || old.Status.Error != "" {
 		// The stop comes first, so that no unit runs with the old schedule if this command is interrupted.
-		if err := program.Systemctl(ctx, "stop", unit); err != nil {
+		if err := systemd.Stop(ctx, unit); err != nil {
 			return err
 		}
 		if err := errors.Join(farcopy.Write(q.Resource, s), farcopy.WriteStatus(q.Resource, status)); err != nil {
 			return err
 		}
 	}
-	if err := program.Systemctl(ctx, "enable", unit); err != nil {
+	if err := systemd.Enable(ctx, unit); err != nil {
 		return err
 	}
-	return program.Systemctl(ctx, "start", unit)
+	return systemd.Start(ctx, unit)
 }
 
 // RemoveHere ends the repeated backup of a resource on this node, if it has one. The folder stays as it is.
@@ -200,10 +203,11 @@ func RemoveHere(resource string) error {
 	if farcopy.Look(resource) == nil {
 		return nil
 	}
-	for _, verb := range []string{"stop", "disable"} {
-		if err := program.Systemctl(context.Background(), verb, farcopy.Unit(resource)); err != nil {
-			return err
-		}
+	if err := systemd.Stop(context.Background(), farcopy.Unit(resource)); err != nil {
+		return err
+	}
+	if err := systemd.Disable(context.Background(), farcopy.Unit(resource)); err != nil {
+		return err
 	}
 	return farcopy.Remove(resource)
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/urbd/urbd/internal/health"
 	"github.com/urbd/urbd/internal/health/allnodes"
 	"github.com/urbd/urbd/internal/jsonform"
-	"github.com/urbd/urbd/internal/proc/program"
+	"github.com/urbd/urbd/internal/proc/systemd"
 	"github.com/urbd/urbd/internal/service/servicefile"
 	"github.com/urbd/urbd/internal/verb"
 )
@@ -35,7 +35,7 @@ type judgement struct {
 
 // judge makes the report of this node on some resources, or on all. With a salt it adds their settings.
 func (c command) judge(names []string, salt string) health.NodeReport {
-	j := judgement{Call: c.Call, starting: program.Starting()}
+	j := judgement{Call: c.Call, starting: systemd.Starting()}
 	var confErr error
 	var loading sync.WaitGroup
 	loading.Go(func() { j.conf, confErr = c.LoadConfig() }) // With many resources both take their time.

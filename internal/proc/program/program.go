@@ -1,11 +1,10 @@
-// Package program runs another program whose output matters only if it fails. Most often that is systemctl.
+// Package program runs another program whose output matters only if it fails.
 package program
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -43,18 +42,4 @@ func OneLine(text string) string {
 	words := strings.FieldsFunc(strings.ToValidUTF8(text, "?"), func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) })
 	line := []rune(strings.Join(words, " "))
 	return strings.TrimRight(string(line[:min(len(line), longest)]), ".")
-}
-
-// HasSystemd reports whether systemd runs this machine, as sd_booted(3) does.
-func HasSystemd() bool {
-	_, err := os.Stat("/run/systemd/system")
-	return err == nil
-}
-
-// Systemctl has systemd do something with units, and waits for the end. It does nothing if there are none.
-func Systemctl(ctx context.Context, verb string, units ...string) error {
-	if len(units) == 0 {
-		return nil
-	}
-	return Run(ctx, "systemctl", append([]string{verb, "--"}, units...)...)
 }

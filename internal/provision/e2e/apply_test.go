@@ -106,7 +106,7 @@ func TestApply_LostNodes(t *testing.T) {
 
 	// gamma is installed anew.
 	w.cutPower(gamma)
-	gamma.Shell("rm -rf /etc/urbd.* /etc/enabled /var/lib/urbd/*")
+	gamma.Shell("rm -rf /etc/urbd.* /var/lib/urbd/* " + enabledLink)
 	gamma.Boot()
 	expectText(t, w.apply(alpha, wanted), "Set gamma up anew, with node-id 2")
 	w.endLoad()

@@ -160,7 +160,7 @@ var tasks = map[string]task{
 }
 
 // hasTimers checks that init and apply have switched the monthly scrub on.
-func hasTimers(r *reader) { r.Each(func(n *native.Node) { n.Run("test", "-e", "/etc/scrub-timer") }) }
+func hasTimers(r *reader) { r.Each(func(n *native.Node) { n.Run("test", "-e", timerLink) }) }
 
 const lostAlpha = "urbdadm cstate demo:alpha | grep -q Connecting"
 

@@ -12,22 +12,29 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/scripts/lab"
+	"github.com/urbd/urbd/scripts/lab/servicelab"
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
 const resourceFile = "/etc/urbd.d/demo.res"
 
-// standIns are scripts in the place of the programs that the nodes lack. systemctl does what the unit of a resource
-// does, and a snapshot is a copy of the lower disk. resize2fs gets a block device, which goes with its last user.
+// The links that say that the unit of the resource and the timer of the scrubs are enabled.
+const (
+	enabledLink = servicelab.ManagerLinks + "/multi-user.target.wants/urbd@demo.service"
+	timerLink   = servicelab.ManagerLinks + "/timers.target.wants/urbd-scrub.timer"
+)
+
+// readerUnits stand in for the units of the package, because the tests start and kill the daemons by themselves.
+var readerUnits = map[string]string{
+	"urbd.service":       "[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=/bin/true\n[Install]\nWantedBy=multi-user.target\n",
+	"urbd@.service":      "[Unit]\nStartLimitIntervalSec=0\n[Service]\nType=oneshot\nExecStart=/usr/bin/env urbdadm up %i\n[Install]\nWantedBy=multi-user.target\n",
+	"urbd-scrub.timer":   "[Timer]\nOnActiveSec=1y\n[Install]\nWantedBy=timers.target\n",
+	"urbd-scrub.service": "[Service]\nExecStart=/bin/true\n",
+}
+
+// standIns are scripts in the place of the programs that the nodes lack. A snapshot is a copy of the lower disk.
+// resize2fs gets a block device, which goes with its last user.
 var standIns = map[string]string{
-	"systemctl": `case "$*" in
-"enable --now urbd.service urbd@demo.service") touch /etc/enabled; exec urbdadm up demo ;;
-"enable urbd.service urbd@demo.service") exec touch /etc/enabled ;;
-"enable --now urbd-scrub.timer") exec touch /etc/scrub-timer ;;
-"is-enabled --quiet urbd@demo.service") exec test -e /etc/enabled ;;
-"disable --now urbd@demo.service") exec rm /etc/enabled ;;
-esac
-exit 1`,
 	"lvcreate":  `[ "$*" = "--snapshot --size 1G --name demo-snap vg0/demo" ] && mkdir -p /dev/vg0 && exec dd if=/dev/sdb of=/dev/vg0/demo-snap bs=1M iflag=direct`,
 	"resize2fs": `loop=$(losetup -f --show "$1") && exec 3<$loop && losetup -d $loop && exec /sbin/resize2fs $loop`,
 	"lvremove":  `[ "$*" = "--yes vg0/demo-snap" ] && exec rm /dev/vg0/demo-snap`,
@@ -46,7 +53,7 @@ type reader struct {
 func newReader(t *testing.T, names ...string) *reader {
 	c := freshMachines(t, names...)
 	c.Each(func(n *native.Node) {
-		put(t, n, "/run/systemd/system/.here", "", 0o644)
+		servicelab.StartManager(t, n.Node, readerUnits)
 		for name, script := range standIns {
 			put(t, n, "/run/bin/"+name, "#!/bin/sh\n"+script+"\n", 0o755)
 		}

@@ -120,7 +120,7 @@ func (w *workshop) expectNodes(nodes string) {
 		wanted[w.node(name)] = disk
 	}
 	const look = `exec 2>&1; echo "$(urbdadm sh-ll-dev demo/0) $(urbdadm dstate demo | cut -d/ -f1) $(urbdadm cstate demo | sort | uniq -c | xargs)"
-		urbdadm --dry-run adjust demo; ls /etc/enabled`
+		urbdadm --dry-run adjust demo; ls ` + enabledLink
 	w.Each(func(n *native.Node) {
 		disk, isMember := wanted[n]
 		if !isMember {
@@ -130,7 +130,7 @@ func (w *workshop) expectNodes(nodes string) {
 			return
 		}
 		state := map[bool]string{true: "Diskless", false: "UpToDate"}[disk == "none"]
-		if got, want := n.Shell(look), fmt.Sprintf("%s %s %d Connected\n/etc/enabled", disk, state, len(wanted)-1); strings.TrimSpace(got) != want {
+		if got, want := n.Shell(look), fmt.Sprintf("%s %s %d Connected\n%s", disk, state, len(wanted)-1, enabledLink); strings.TrimSpace(got) != want {
 			w.t.Fatalf("%s has:\n%s\nwant:\n%s", n.Name, got, want)
 		}
 		if got := n.LineageOf("demo"); w.lineage != 0 && got != w.lineage {
@@ -149,7 +149,7 @@ func (w *workshop) expectNodes(nodes string) {
 // expectClean demands that a node is as it was before init.
 func (r *reader) expectClean(n *native.Node) {
 	r.t.Helper()
-	left := n.Shell(`urbdsetup show | grep resource || true; ls -d /etc/urbd.* /etc/enabled /var/lib/urbd/votes/demo /var/lib/urbd/disks/demo.* /var/lib/urbd/scrub/demo 2>/dev/null || true`)
+	left := n.Shell(`urbdsetup show | grep resource || true; ls -d /etc/urbd.* ` + enabledLink + ` /var/lib/urbd/votes/demo /var/lib/urbd/disks/demo.* /var/lib/urbd/scrub/demo 2>/dev/null || true`)
 	if strings.TrimSpace(left) != "" {
 		r.t.Fatalf("%s still has:\n%s", n.Name, left)
 	}

@@ -2,7 +2,7 @@
 // systemd starts as urbd-promoter@RESOURCE.service.
 //
 //	daemon --tree.ConfirmPrimary--+                     +--> urbdsetup primary, secondary
-//	the service's file, a move ---+--> rules.Machine ---+--> systemctl start, stop
+//	the service's file, a move ---+--> rules.Machine ---+--> systemd: start, stop
 //	watch: does the service work? +                     +--> the addresses, by package floating
 //
 // The loop in promoter.go never waits for the daemon's commands or for systemd, because it has to renew the addresses.

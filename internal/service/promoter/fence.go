@@ -8,13 +8,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/coreos/go-systemd/v22/dbus"
 	"github.com/rs/zerolog"
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/pause"
-	"github.com/urbd/urbd/internal/proc/program"
+	"github.com/urbd/urbd/internal/proc/systemd"
 	"github.com/urbd/urbd/internal/service/promoter/members"
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
@@ -116,7 +115,7 @@ func renewFences(ctx context.Context, resource string, log zerolog.Logger) (doub
 		}
 		if files := unitFiles(resource, s, set.Members); !hasFiles(files) || len(ownFiles(resource)) != len(files) {
 			log.Info().Strs("units", set.Patterns()).Msg("the units of the service have changed")
-			if err := errors.Join(writeUnitFiles(resource, files), program.Run(ctx, "systemctl", "daemon-reload")); err != nil {
+			if err := errors.Join(writeUnitFiles(resource, files), systemd.Reload(ctx)); err != nil {
 				return err
 			}
 		}
@@ -128,7 +127,7 @@ func renewFences(ctx context.Context, resource string, log zerolog.Logger) (doub
 			return err
 		}
 		log.Warn().Strs("units", strays).Msg("stopping units of the service, which this node does not have")
-		return program.Run(ctx, "systemctl", append([]string{"stop", "--no-block", "--"}, strays...)...)
+		return systemd.BeginStop(ctx, strays...)
 	})
 }
 
@@ -145,11 +144,11 @@ func Alive(ctx context.Context, set *members.Set) (names []string, err error) {
 }
 
 // statesOfMembers leaves out the units that systemd has forgotten, which have ended.
-func statesOfMembers(ctx context.Context, set *members.Set) (states []dbus.UnitStatus, err error) {
+func statesOfMembers(ctx context.Context, set *members.Set) (states []systemd.State, err error) {
 	if len(set.Members) == 0 {
 		return nil, nil // No pattern at all would match every unit.
 	}
-	err = askSystemd(ctx, func(ctx context.Context, conn *dbus.Conn) (err error) {
+	err = systemd.Ask(ctx, func(ctx context.Context, conn *systemd.Conn) (err error) {
 		states, err = conn.ListUnitsByPatternsContext(ctx, nil, set.Patterns())
 		return err
 	})

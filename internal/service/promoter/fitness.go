@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/proc/systemd"
 	"github.com/urbd/urbd/internal/service/floating"
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
@@ -48,7 +49,7 @@ func (f *Fitness) remark(format string, args ...any) {
 // CheckNode looks whether this node could run a service. hasService says that it is here now, so that its mounts are its
 // own. The error says that systemd has not answered.
 func CheckNode(ctx context.Context, r *control.Resource, s *servicefile.Service, hasService bool) (f Fitness, _ error) {
-	own, err := States(ctx, Unit(r.Name))
+	own, err := systemd.States(ctx, Unit(r.Name))
 	if err != nil {
 		return f, err
 	}
@@ -115,7 +116,7 @@ func (f *Fitness) checkMount(ctx context.Context, r *control.Resource, m service
 	if _, err := os.Lstat(Device(d)); err != nil && d.Stats.Socket != "" {
 		f.object("volume %d is an NBD socket, and --mount needs a block device. Use a kernel with ublk: 'urbdadm doctor' says more", m.Volume)
 	}
-	unit, err := Properties(ctx, MountUnit(m.Dir))
+	unit, err := systemd.Properties(ctx, MountUnit(m.Dir))
 	if err != nil {
 		return err
 	}
@@ -178,7 +179,7 @@ func isInFstab(dir string) bool {
 
 func (f *Fitness) checkUnit(ctx context.Context, s *servicefile.Service, name string) error {
 	const install = "Install it on each node that may run the service"
-	unit, err := Properties(ctx, name)
+	unit, err := systemd.Properties(ctx, name)
 	if err != nil {
 		return err
 	}
@@ -199,7 +200,7 @@ func (f *Fitness) checkUnit(ctx context.Context, s *servicefile.Service, name st
 		wanted, _ := unit["Wants"].([]string)
 		needed = append(needed, slices.DeleteFunc(wanted, func(u string) bool { return !strings.HasSuffix(u, ".service") })...)
 	}
-	states, err := States(ctx, needed...)
+	states, err := systemd.States(ctx, needed...)
 	for _, u := range states {
 		// A mount that is not found may be one of the service, whose unit is not written yet.
 		if u.LoadState != "loaded" && HasEnded(u) && !strings.HasSuffix(u.Name, ".mount") {

@@ -13,6 +13,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/internal/proc/program"
+	"github.com/urbd/urbd/internal/proc/systemd"
 	"github.com/urbd/urbd/internal/service/promoter/evict"
 	"github.com/urbd/urbd/internal/service/promoter/rules"
 	"github.com/urbd/urbd/internal/service/servicefile"
@@ -79,7 +80,7 @@ func (w worker) unmount(ctx context.Context) (err error) {
 	}
 	// systemd goes first, because it stops the units that require a mount in good order.
 	units := mountUnits(w.service)
-	_ = program.Systemctl(ctx, "stop", units...) // It fails if there is a holder.
+	_ = systemd.Stop(ctx, units...) // It fails if there is a holder.
 	for _, f := range mounted {
 		failed := f.Free(ctx, func(pid int, name string) {
 			w.log.Warn().Int("pid", pid).Str("program", program.OneLine(name)).Msg("killing a program that keeps a file system busy")

@@ -10,10 +10,9 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/coreos/go-systemd/v22/dbus"
-
 	"github.com/urbd/urbd/internal/jsonform"
 	"github.com/urbd/urbd/internal/pattern"
+	"github.com/urbd/urbd/internal/proc/systemd"
 	"github.com/urbd/urbd/internal/service/promoter/members"
 	"github.com/urbd/urbd/internal/service/servicefile"
 	"github.com/urbd/urbd/internal/stored"
@@ -24,7 +23,7 @@ func Survey(ctx context.Context, resource string, s *servicefile.Service) (set m
 	if len(s.Units)+len(s.Mounts) == 0 {
 		return set, nil
 	}
-	err = askSystemd(ctx, func(ctx context.Context, conn *dbus.Conn) (failed error) {
+	err = systemd.Ask(ctx, func(ctx context.Context, conn *systemd.Conn) (failed error) {
 		dependents, failed := dependentsOf(ctx, conn, s)
 		known := map[string]*members.Unit{}
 		look := func(name string) *members.Unit {
@@ -61,8 +60,8 @@ func mountsFor(s *servicefile.Service, paths []string) (names []string) {
 
 // dependentsOf returns the loaded units that require a mount of a service. A mount knows them as soon as it has its file.
 // Before the set-up each unit has to be asked.
-func dependentsOf(ctx context.Context, conn *dbus.Conn, s *servicefile.Service) (names []string, err error) {
-	var asked []dbus.UnitStatus
+func dependentsOf(ctx context.Context, conn *systemd.Conn, s *servicefile.Service) (names []string, err error) {
+	var asked []systemd.State
 	for _, mount := range mountUnits(s) {
 		var p properties
 		if p, err = conn.GetUnitPropertiesContext(ctx, mount); err == nil && p.text("FragmentPath") == "" {
@@ -125,7 +124,7 @@ func (p properties) list(keys ...string) (all []string) {
 	return all
 }
 
-func readUnit(ctx context.Context, conn *dbus.Conn, resource string, s *servicefile.Service, u *members.Unit) (err error) {
+func readUnit(ctx context.Context, conn *systemd.Conn, resource string, s *servicefile.Service, u *members.Unit) (err error) {
 	var p properties
 	if p, err = conn.GetUnitPropertiesContext(ctx, u.Name); err != nil {
 		return err

@@ -7,59 +7,19 @@ import (
 	"os/exec"
 	"time"
 
-	"github.com/coreos/go-systemd/v22/dbus"
-
 	"github.com/urbd/urbd/internal/proc/program"
+	"github.com/urbd/urbd/internal/proc/systemd"
 )
 
-// systemdPatience limits a question to systemd, which answers none while it reloads.
-const systemdPatience = 20 * time.Second
-
-// askSystemd connects to systemd's own socket, which is there also without a bus and during a shutdown.
-func askSystemd(ctx context.Context, ask func(context.Context, *dbus.Conn) error) error {
-	ctx, cancel := context.WithTimeout(ctx, systemdPatience)
-	defer cancel()
-	conn, err := dbus.NewSystemdConnectionContext(ctx)
-	if err == nil {
-		defer conn.Close()
-		err = ask(ctx, conn)
-	}
-	if err != nil {
-		return fmt.Errorf("ask systemd: %w", err)
-	}
-	return nil
-}
-
-// States returns what systemd says of units.
-func States(ctx context.Context, units ...string) (states []dbus.UnitStatus, err error) {
-	if len(units) == 0 {
-		return nil, nil
-	}
-	err = askSystemd(ctx, func(ctx context.Context, conn *dbus.Conn) (err error) {
-		states, err = conn.ListUnitsByNamesContext(ctx, units)
-		return err
-	})
-	return states, err
-}
-
-// Properties returns all that systemd knows of a unit.
-func Properties(ctx context.Context, unit string) (all map[string]any, err error) {
-	err = askSystemd(ctx, func(ctx context.Context, conn *dbus.Conn) (err error) {
-		all, err = conn.GetAllPropertiesContext(ctx, unit)
-		return err
-	})
-	return all, err
-}
-
 // HasEnded reports whether a unit is down and stays so. One that systemd or an administrator restarts has not ended.
-func HasEnded(u dbus.UnitStatus) bool {
+func HasEnded(u systemd.State) bool {
 	return (u.ActiveState == "inactive" || u.ActiveState == "failed") && u.JobId == 0
 }
 
 // firstEnded explains why the first of some units has ended. It returns "" if none has. A second line of the
 // explanation has the last words of the unit. isInactive is true if the unit is merely inactive, and has not failed.
 func firstEnded(ctx context.Context, units []string) (why string, isInactive bool) {
-	states, _ := States(ctx, units...) // While systemd does not answer, nothing is known to have ended.
+	states, _ := systemd.States(ctx, units...) // While systemd does not answer, nothing is known to have ended.
 	for _, u := range states {
 		if HasEnded(u) {
 			return explainEnd(ctx, u), u.LoadState == "loaded" && u.ActiveState == "inactive"
@@ -68,7 +28,7 @@ func firstEnded(ctx context.Context, units []string) (why string, isInactive boo
 	return "", false
 }
 
-func explainEnd(ctx context.Context, u dbus.UnitStatus) string {
+func explainEnd(ctx context.Context, u systemd.State) string {
 	switch {
 	case u.LoadState != "loaded":
 		return fmt.Sprintf("%s cannot be started: it is %s", u.Name, u.LoadState)
@@ -76,7 +36,7 @@ func explainEnd(ctx context.Context, u dbus.UnitStatus) string {
 		return u.Name + " has ended, or was stopped"
 	}
 	text := u.Name + " has failed"
-	if all, err := Properties(ctx, u.Name); err == nil && all["Result"] != nil {
+	if all, err := systemd.Properties(ctx, u.Name); err == nil && all["Result"] != nil {
 		text += fmt.Sprint(" with the result ", all["Result"])
 		if status, _ := all["ExecMainStatus"].(int32); status != 0 {
 			text += fmt.Sprint(" ", status)
@@ -94,14 +54,10 @@ func lastWords(ctx context.Context, unit string) string {
 
 // start starts units in the order that their files give, and checks that they all stay.
 func start(ctx context.Context, units []string) error {
-	states, _ := States(ctx, units...) // The start says what is wrong with systemd.
-	for _, u := range states {
-		if u.ActiveState == "failed" {
-			_ = program.Systemctl(ctx, "reset-failed", u.Name) // Its limit of starts may have been hit.
-		}
-	}
-	err := program.Systemctl(ctx, "start", units...)
-	// If a unit is merely inactive, systemctl knows better why: another unit that it needs may have failed.
+	states, _ := systemd.States(ctx, units...) // The start says what is wrong with systemd.
+	systemd.ResetFailed(ctx, states)
+	err := systemd.Start(ctx, units...)
+	// If a unit is merely inactive, the error of the start says why: another unit that it needs may have failed.
 	if why, isInactive := firstEnded(ctx, units); why != "" && (err == nil || !isInactive) {
 		return errors.New(why)
 	}
@@ -110,8 +66,8 @@ func start(ctx context.Context, units []string) error {
 
 // stop returns nil when all units are down, however they got there.
 func stop(ctx context.Context, units []string) error {
-	failed := program.Systemctl(ctx, "stop", units...)
-	states, err := States(ctx, units...)
+	failed := systemd.Stop(ctx, units...)
+	states, err := systemd.States(ctx, units...)
 	for _, u := range states {
 		if !HasEnded(u) {
 			return fmt.Errorf("%s is still %s: %v", u.Name, u.ActiveState, failed)
@@ -122,6 +78,6 @@ func stop(ctx context.Context, units []string) error {
 
 // isRestarting reports whether systemd is going to start the promoter again as soon as it has ended.
 func isRestarting(resource string) bool {
-	states, _ := States(context.Background(), Unit(resource))
+	states, _ := systemd.States(context.Background(), Unit(resource))
 	return len(states) == 1 && states[0].JobType == "restart"
 }

@@ -9,10 +9,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/coreos/go-systemd/v22/dbus"
 	"golang.org/x/sys/unix"
 
-	"github.com/urbd/urbd/internal/proc/program"
+	"github.com/urbd/urbd/internal/proc/systemd"
 	"github.com/urbd/urbd/internal/service/promoter/members"
 )
 
@@ -24,11 +23,12 @@ func (w worker) startUnits(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	resetFailed(ctx, &set)
+	states, _ := statesOfMembers(ctx, &set) // The start says what is wrong with systemd.
+	systemd.ResetFailed(ctx, states)
 	startEnabled := func(fits func(members.Member) bool) {
 		for _, m := range set.Members {
 			if m.IsEnabled && !m.IsNamed && fits(m) {
-				if err := program.Run(ctx, "systemctl", "start", "--no-block", "--", m.Name); err != nil {
+				if err := systemd.BeginStart(ctx, m.Name); err != nil {
 					w.log.Warn().Err(err).Msg("an enabled unit of the service does not start")
 				}
 			}
@@ -43,16 +43,6 @@ func (w worker) startUnits(ctx context.Context) error {
 	}
 	startEnabled(func(m members.Member) bool { return filepath.Ext(m.Name) != ".socket" })
 	return nil
-}
-
-// resetFailed lets members start that have hit their limit of starts, and clears their earlier failures.
-func resetFailed(ctx context.Context, set *members.Set) {
-	states, _ := statesOfMembers(ctx, set) // The start says what is wrong with systemd.
-	for _, u := range states {
-		if u.ActiveState == "failed" {
-			_ = program.Systemctl(ctx, "reset-failed", u.Name) // The start says what is wrong.
-		}
-	}
 }
 
 func (w worker) stopUnits(ctx context.Context) error {
@@ -74,8 +64,8 @@ func StopMembers(ctx context.Context, set *members.Set) error {
 	}
 	// The triggers go first, because each start that they ask for would cancel a stop.
 	triggers := slices.DeleteFunc(slices.Clone(alive), func(name string) bool { return !members.IsTrigger(name) })
-	_ = program.Systemctl(ctx, "stop", triggers...) // They are tried again with the rest.
-	failed := program.Systemctl(ctx, "stop", alive...)
+	_ = systemd.Stop(ctx, triggers...) // They are tried again with the rest.
+	failed := systemd.Stop(ctx, alive...)
 	if alive, err = Alive(ctx, set); len(alive) > 0 {
 		return fmt.Errorf("%s has not stopped: %v", strings.Join(alive, ", "), failed)
 	}
@@ -103,7 +93,7 @@ func killPrograms(ctx context.Context, set *members.Set) error {
 	if err != nil || len(states) == 0 {
 		return err
 	}
-	return askSystemd(ctx, func(ctx context.Context, conn *dbus.Conn) (err error) {
+	return systemd.Ask(ctx, func(ctx context.Context, conn *systemd.Conn) (err error) {
 		for _, u := range states {
 			if filepath.Ext(u.Name) != ".service" {
 				continue

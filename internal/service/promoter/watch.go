@@ -8,9 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/coreos/go-systemd/v22/dbus"
-
 	"github.com/urbd/urbd/internal/pause"
+	"github.com/urbd/urbd/internal/proc/systemd"
 	"github.com/urbd/urbd/internal/service/promoter/members"
 	"github.com/urbd/urbd/internal/service/promoter/rules"
 	"github.com/urbd/urbd/internal/service/servicefile"
@@ -121,7 +120,7 @@ func (w *watch) watchUnits(ctx context.Context, isInherited bool) {
 // A vitalUnit is a member without which the service does not work.
 type vitalUnit struct {
 	members.Member
-	state     dbus.UnitStatus
+	state     systemd.State
 	wasActive bool
 	isJob     bool // It is of a type that may end when its work is done, and has done so.
 	restarts  rules.Restarts
@@ -145,7 +144,7 @@ func lookAtUnits(ctx context.Context, vital []*vitalUnit) error {
 	if len(vital) == 0 {
 		return nil
 	}
-	return askSystemd(ctx, func(ctx context.Context, conn *dbus.Conn) error {
+	return systemd.Ask(ctx, func(ctx context.Context, conn *systemd.Conn) error {
 		for _, u := range vital {
 			states, err := conn.ListUnitsByNamesContext(ctx, []string{u.Name})
 			if err != nil || len(states) != 1 {
@@ -163,7 +162,7 @@ func lookAtUnits(ctx context.Context, vital []*vitalUnit) error {
 	})
 }
 
-func (u *vitalUnit) lookAtService(ctx context.Context, conn *dbus.Conn) (err error) {
+func (u *vitalUnit) lookAtService(ctx context.Context, conn *systemd.Conn) (err error) {
 	if HasEnded(u.state) {
 		const exited = int32(1) // CLD_EXITED
 		var p properties

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	systemd "github.com/urbd/urbd/internal/proc/program"
+	"github.com/urbd/urbd/internal/proc/systemd"
 )
 
 // bootPatience is longer than the two minutes for which systemd waits for the network.

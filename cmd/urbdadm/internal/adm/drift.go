@@ -45,7 +45,7 @@ func (a *app) runningResources(name string) (map[string]*running, error) {
 	return all, nil
 }
 
-func (a *app) compareWithFile(t target, run *running) *health.Comparison {
+func (a *app) compareWithFile(t target, run *running, notEnabled map[string]bool) *health.Comparison {
 	d := &drift{t: t, run: run}
 	t.keepNodeIDs(run.host.NodeID)
 	if id := run.host.NodeID; id >= 0 && id != t.host.NodeID {
@@ -56,7 +56,7 @@ func (a *app) compareWithFile(t target, run *running) *health.Comparison {
 	d.connections()
 	d.handlers()
 	d.addresses(a.isLocal)
-	d.IsNotEnabled = isStartedButNotEnabled("/", "urbd@"+t.res.Name+".service")
+	d.IsNotEnabled = notEnabled["urbd@"+t.res.Name+".service"]
 	return &d.Comparison
 }
 
@@ -207,19 +207,4 @@ func (d *drift) addresses(isLocal func(config.Address) bool) {
 			d.MissingAddresses = append(d.MissingAddresses, missing...)
 		}
 	}
-}
-
-// isStartedButNotEnabled reports whether systemd runs a unit that nothing asks for at boot. root is "/" but in tests.
-func isStartedButNotEnabled(root, unit string) bool {
-	if _, err := os.Lstat(filepath.Join(root, "run/systemd/units/invocation:"+unit)); err != nil {
-		return false
-	}
-	for _, folder := range []string{"etc/systemd/system", "run/systemd/generator", "usr/lib/systemd/system"} {
-		for _, kind := range []string{"*.wants", "*.requires"} {
-			if links, _ := filepath.Glob(filepath.Join(root, folder, kind, unit)); len(links) > 0 { // A name that is no pattern has no link.
-				return false
-			}
-		}
-	}
-	return true
 }

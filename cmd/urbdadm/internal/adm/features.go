@@ -9,6 +9,7 @@ import (
 	"github.com/urbd/urbd/internal/health"
 	healthverbs "github.com/urbd/urbd/internal/health/verbs"
 	"github.com/urbd/urbd/internal/ondisk/nohandler"
+	"github.com/urbd/urbd/internal/proc/systemd"
 	provision "github.com/urbd/urbd/internal/provision/verbs"
 	scrub "github.com/urbd/urbd/internal/scrub/verbs"
 	service "github.com/urbd/urbd/internal/service/verbs"
@@ -113,6 +114,7 @@ func (t featureTool) Remarks() []config.Warning {
 
 func (t featureTool) Compare(which string) (func(string) *health.Comparison, error) {
 	shown, err := t.a.runningResources(which)
+	notEnabled := systemd.StartedButNotEnabled("urbd@*.service")
 	return func(name string) *health.Comparison {
 		switch l := t.a.configuration().Local(name); {
 		case shown[name] == nil:
@@ -120,7 +122,7 @@ func (t featureTool) Compare(which string) (func(string) *health.Comparison, err
 		case l.Res == nil:
 			return &health.Comparison{IsAbsent: true}
 		default:
-			return t.a.compareWithFile(targetOf(l), shown[name])
+			return t.a.compareWithFile(targetOf(l), shown[name], notEnabled)
 		}
 	}, err
 }

@@ -288,7 +288,7 @@ func (s *search) describe(m *Member) {
 	}
 }
 
-// Patterns returns the names of all members as systemctl takes them, with a pattern for each template.
+// Patterns returns the names of all members as systemd takes them, with a pattern for each template.
 func (s *Set) Patterns() (names []string) {
 	for _, m := range s.Members {
 		names = append(names, strings.Replace(m.Name, "@.", "@*.", 1))
