@@ -7,6 +7,11 @@
 //
 // Any call that lasts can be hit, also one in the standard library: the wait for a child process, an fsync, or the
 // open of a disk that hangs. So this package does not wrap calls. It makes sure that a timer is always due soon.
+//
+// The race is between reentersyscall, which tests sched.gcwaiting before it marks the goroutine as being in a call, and
+// stopTheWorldWithSema, which looks for such goroutines only before it begins to wait. Go 1.27.5 has it.
+// TestTheRuntimeStillHasTheRace fails with the first Go in which one of the two has changed, and says how to find out
+// whether this package can be deleted.
 package stall
 
 import (
