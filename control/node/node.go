@@ -90,7 +90,7 @@ type Node struct {
 	openWatcher  openWatcher
 	syncOrder    *syncorder.Order
 	sumCache     *engine.SumCache
-	lessonTurn   scrub.Turn
+	learningTurn scrub.Turn
 	knownDisks   *knowndisks.Book // It is nil if Config.VarLib is empty.
 	certificates certs.Cache
 	namespaces   netns.Table
@@ -135,7 +135,7 @@ func New(cfg Config) (*Node, error) {
 	n.namespaces.OnRefusal = func(err error) {
 		cfg.Log.Warn().EmbedObject(markOfDamage(err)).Err(err).Msg("the network namespaces of the paths are not known")
 	}
-	n.sumCache, n.lessonTurn = engine.NewSumCache(cfg.SumCache), scrub.NewTurn()
+	n.sumCache, n.learningTurn = engine.NewSumCache(cfg.SumCache), scrub.NewTurn()
 	n.syncOrder = syncorder.Start(syncorder.Config{RunDir: cfg.RunDir, MaxResyncs: cfg.MaxResyncs, Log: cfg.Log, Tell: n.orderResync})
 	if cfg.VarLib != "" {
 		n.knownDisks = knowndisks.Open(cfg.VarLib)

@@ -150,7 +150,7 @@ func (n *Node) newResource(name string) *resource {
 	r.life, r.endLife = context.WithCancel(context.Background())
 	n.cfg.Logbook.ForgetResource(name)
 	r.loadVerifies()
-	r.scrubs = scrub.NewKeeper(scrubbedResource{r}, n.lessonTurn, r.log)
+	r.scrubs = scrub.NewKeeper(scrubbedResource{r}, n.learningTurn, r.log)
 	r.spawn(func() { r.scrubs.Run(r.life) })
 	r.rescued = rescued.NewSaver(r.life, r.rescuedDir, r.log)
 	r.startRestoreKeeper()

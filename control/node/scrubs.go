@@ -135,7 +135,7 @@ func (x scrubbedResource) View() scrub.View {
 		if c.State == state.Connected {
 			v.Connected |= 1 << c.Peer
 			v.Able |= bit(c.Features&wire.FFLooks != 0) << c.Peer
-			v.Teachers |= bit(c.Features&wire.FFSums != 0) << c.Peer
+			v.KnowSpans |= bit(c.Features&wire.FFSums != 0) << c.Peer
 			v.Primaries |= bit(c.Role == state.Primary) << c.Peer
 		}
 	}

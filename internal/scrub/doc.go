@@ -7,7 +7,7 @@
 //	command ──► Keeper ◄──notes──► the keepers of the peers
 //	              ├─ store   the file in /var/lib/urbd, read and written by a goroutine for which nobody waits
 //	              ├─ job ──► pacer ──► mend.Volume
-//	              └─ student, for each disk with checksums ──► lessons, here or on the Primary ──► pacer ──► mend.Volume
+//	              └─ learner, for each disk with checksums ──► spans, here or on the Primary ──► pacer ──► mend.Volume
 //
 // These rules hold:
 //

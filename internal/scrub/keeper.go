@@ -51,7 +51,7 @@ type Keeper struct {
 // NewKeeper returns a keeper that does nothing until Run is called.
 func NewKeeper(res Resource, turn Turn, log zerolog.Logger) *Keeper {
 	return &Keeper{res: res, log: log, due: make(chan struct{}, 1), store: store{log: log, read: recordKind.ReadBytes}, many: manyBlocks, mends: newMends(),
-		learning: learning{turn: turn, pacer: &pacer{latencies: res.Latencies}, students: map[uint32]*student{}, lessons: map[pupil]*lesson{}},
+		learning: learning{turn: turn, pacer: &pacer{latencies: res.Latencies}, learners: map[uint32]*learner{}, spans: map[peerDisk]*askedSpan{}},
 		pieces:   make(chan Piece, mostPieces), stamps: map[uint32]uint64{}, peers: map[uint8]*control.Scrubs{}, early: map[uint8]*control.Scrub{}}
 }
 
@@ -75,8 +75,8 @@ func (k *Keeper) Regreet() {
 func (k *Keeper) Take(from uint8, n Note) {
 	k.takeBlockNote(from, n)
 	k.mu.Lock()
-	if n.Lesson != nil {
-		k.takeLesson(from, *n.Lesson)
+	if n.Span != nil {
+		k.takeSpan(from, *n.Span)
 	}
 	if n.MendedRot != nil {
 		k.mends.countOwnRot(*n.MendedRot)

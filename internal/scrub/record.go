@@ -14,8 +14,8 @@ import (
 // Note is what a keeper tells a peer. It has at most one scrub.
 type Note struct {
 	control.Scrubs
-	// Lesson is about the learning of checksums. MendedRot names a volume in which the receiver had a rotten block.
-	Lesson    *Lesson `json:"lesson,omitempty"`
+	// Span is about the learning of checksums. MendedRot names a volume in which the receiver had a rotten block.
+	Span      *Span   `json:"lesson,omitempty"` // 0.5 knows it by this key.
 	MendedRot *uint32 `json:"mended-rot,omitempty"`
 	// IsHello says that the sender has just met the receiver, and wants to be told everything.
 	IsHello bool `json:"is-hello,omitempty"`

@@ -86,7 +86,7 @@ func TestNothingIsReadUnlessChecksumsAreLost(t *testing.T) {
 
 func TestLostChecksumsAreLearntAgain(t *testing.T) {
 	for name, k := range map[string]struct{ primaries, oldNodes, lookers uint32 }{
-		"the Primary teaches":     {1, 0, 1},
+		"the Primary compares":    {1, 0, 1},
 		"on the Primary itself":   {2, 0, 2},
 		"without a Primary":       {0, 0, 2},
 		"beside two Primaries":    {5, 0, 2},
@@ -140,7 +140,7 @@ func TestLearningWaitsForASecondDiskAndOutlastsRestarts(t *testing.T) {
 	})
 }
 
-func TestAScrubTeachesWhatALessonWould(t *testing.T) {
+func TestAScrubReplacesTheLearning(t *testing.T) {
 	inCluster(t, 8*mib, 8*mib, func(t *testing.T, c *cluster) {
 		c.startSums(1, 0)
 		c.after(time.Millisecond, 1)
@@ -178,11 +178,11 @@ func TestRotIsMendedAndSavedApartFromARepair(t *testing.T) {
 	})
 }
 
-// A scrub from before the loss of the checksums spares no lesson, although it began in the same second.
-func TestAnEarlierScrubTeachesNothing(t *testing.T) {
+// A scrub from before the loss of the checksums spares no span, although it began in the same second.
+func TestAnEarlierScrubReplacesNothing(t *testing.T) {
 	const now = 1000
 	earlier, later := &control.Scrub{ID: now, Begun: now}, &control.Scrub{ID: now + 1, Begun: now}
-	for why, s := range map[string]*student{
+	for why, s := range map[string]*learner{
 		"a new disk":   {k: &Keeper{}, begun: now, missed: earlier},
 		"a new daemon": {k: &Keeper{learning: learning{stored: earlier}}, begun: now},
 	} {
