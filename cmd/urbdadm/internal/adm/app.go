@@ -116,7 +116,7 @@ func (a *app) dispatch() int {
 	case a.opts.help && findCommand(a.opts.command) != nil:
 		return a.helpCommand(findCommand(a.opts.command))
 	case a.opts.help || a.opts.command == "" && len(a.opts.targets) == 0:
-		a.helpAll()
+		a.listCommands(isEveryday)
 		if a.opts.help {
 			return 0
 		}

@@ -231,7 +231,7 @@ func init() { // breaks the cycle from commands to help to commands
 				calls: handlerCalls(o.Name), help: "run the handler " + o.Name + ". " + strings.TrimSuffix(o.About(), "."), example: o.Name + " r0"})
 		}
 	}
-	commands = append(commands, command{name: "help", class: classShell, scope: scopeNone, run: (*app).showHelp, help: "explain a command", example: "help primary"})
+	commands = append(commands, command{name: "help", class: classShell, scope: scopeNone, run: (*app).showHelp, help: "explain a command. 'help all' lists all commands", example: "help primary"})
 	for _, c := range earlier {
 		addCommand(c)
 	}

@@ -20,7 +20,11 @@ const apiVersion = 2
 
 func (a *app) showHelp([]target) int {
 	if len(a.opts.targets) == 0 {
-		a.helpAll()
+		a.listCommands(isEveryday)
+		return 0
+	}
+	if a.opts.targets[0] == "all" {
+		a.listCommands(func(string) bool { return true })
 		return 0
 	}
 	if ok, err := a.manualFor(a.opts.targets); ok {
@@ -52,7 +56,12 @@ func (a *app) unknown(word string) {
 	fmt.Fprintf(a.stderr, "'%s --help' lists the commands\n", a.name)
 }
 
-func (a *app) helpAll() {
+func isEveryday(name string) bool { return slices.Contains(everyday, name) }
+
+// listCommands prints the help of the program, with those commands for which isShown is true. Under DRBD's name it
+// always has all of them.
+func (a *app) listCommands(isShown func(name string) bool) {
+	hasLeftOut := false
 	fmt.Fprintf(a.stdout, "\nUSAGE: %s COMMAND [OPTION...] {all|RESOURCE...}\n", a.name)
 	if a.underDRBDName() { // Scripts that were written for DRBD may read this form.
 		a.helpGeneral()
@@ -60,7 +69,11 @@ func (a *app) helpAll() {
 		a.columns(classMain)
 	} else {
 		for _, t := range tasks {
-			a.helpTable(t.title, t.commands)
+			shown := slices.DeleteFunc(slices.Clone(t.commands), func(row summary) bool { return !isShown(row.name) })
+			hasLeftOut = hasLeftOut || len(shown) < len(t.commands)
+			if len(shown) > 0 {
+				a.helpTable(t.title, shown)
+			}
 		}
 		a.helpGeneral()
 	}
@@ -69,6 +82,9 @@ func (a *app) helpAll() {
 		fmt.Fprintf(a.stdout, "  %s %s\n", a.name, findCommand(name).example)
 	}
 	fmt.Fprintf(a.stdout, "\n'%s help COMMAND' explains a command.\n", a.name)
+	if hasLeftOut {
+		fmt.Fprintf(a.stdout, "'%s help all' also lists the commands for rare repairs, scripts and experts.\n", a.name)
+	}
 }
 
 func (a *app) helpTable(title string, rows []summary) {
@@ -122,7 +138,7 @@ func (a *app) helpCommand(c *command) int {
 	return 0
 }
 
-// isMain reports whether help, the man page and completion offer c. split-brain is also a handler.
+// isMain reports whether 'help all', the man page and completion offer c. split-brain is also a handler.
 func (c *command) isMain() bool { return c.class == classMain || c.name == "split-brain" }
 
 // columns lists the commands of a class, two to a line.

@@ -1,12 +1,46 @@
 package adm
 
 import (
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
 
-func TestHelpListsEachCommandOnce(t *testing.T) {
-	text, _, _ := run("urbdadm", "--help")
+func TestHelpListsTheEverydayCommands(t *testing.T) {
+	const want = "doctor init up down adjust service move primary secondary may-stop health status wait-sync apply destroy " +
+		"scrub checksums split-brain backup restore view"
+	row := regexp.MustCompile(`(?m)^  ([a-z-]+)  +[A-Z]`)
+	for _, word := range []string{"--help", "help"} {
+		text, _, code := run("urbdadm", word)
+		var listed []string
+		for _, m := range row.FindAllStringSubmatch(text, -1) {
+			listed = append(listed, m[1])
+		}
+		if code != 0 || strings.Join(listed, " ") != want || strings.Contains(text, "FOR EXPERTS") || !strings.Contains(text, "'urbdadm help all'") {
+			t.Errorf("%s exits with %d. It has to list %q and no empty heading, and to name the way to the rest:\n%s", word, code, want, text)
+		}
+	}
+}
+
+func TestCommandsThatHelpLeavesOutAreOfferedElsewhere(t *testing.T) {
+	page, _, _ := run("urbdadm", "help", "--man")
+	page = strings.ReplaceAll(page, `\-`, "-")
+	asDRBD, _, _ := run("drbdadm", "--help")
+	for _, task := range tasks {
+		for _, row := range task.commands {
+			if !strings.Contains(page, row.name) || !slices.Contains(strings.Fields(asDRBD), row.name) {
+				t.Errorf("the man page or the help of drbdadm lacks %s", row.name)
+			}
+			if findCommand(row.name).manual().Hidden {
+				t.Errorf("completion hides %s", row.name)
+			}
+		}
+	}
+}
+
+func TestHelpAllListsEachCommandOnce(t *testing.T) {
+	text, _, _ := run("urbdadm", "help", "all")
 	listed := map[string]int{}
 	for _, task := range tasks {
 		for _, row := range task.commands {

@@ -91,6 +91,17 @@ var tasks = []task{
 	}},
 }
 
+// everyday are the commands that --help lists. They are enough for the manual's routine work, and a refusal or 'health'
+// names any other command when it is needed. 'help all' lists all of tasks.
+var everyday = []string{
+	"doctor", "init", "up", "down", "adjust",
+	"service", "move", "primary", "secondary", "may-stop",
+	"health", "status", "wait-sync",
+	"apply", "destroy",
+	"scrub", "checksums", "split-brain",
+	"backup", "restore", "view",
+}
+
 // scopeArguments explains the arguments that the commands of a scope take.
 var scopeArguments = map[scope][]summary{
 	scopeAny:        {wholeResource, allResources},

@@ -61,9 +61,9 @@ func TestEveryVerbIsRefusedAndRepeated(t *testing.T) {
 		repeatedVerbs = append(repeatedVerbs, command(n, r.line)...)
 	}
 	for help, pattern := range map[string]string{
-		"urbdadm help; urbdadm hidden-commands": `(?m)^ ([a-z]\S*) +(\S*) *$|^  ([a-z]\S*)  +[A-Z]`,
-		"urbdsetup help":                        `(?m)^    (\S+) - `,
-		"urbdmeta --help":                       `(?m)^  ([a-z]\S*) .*   `,
+		"urbdadm help all; urbdadm hidden-commands": `(?m)^ ([a-z]\S*) +(\S*) *$|^  ([a-z]\S*)  +[A-Z]`,
+		"urbdsetup help":  `(?m)^    (\S+) - `,
+		"urbdmeta --help": `(?m)^  ([a-z]\S*) .*   `,
 	} {
 		var verbs []string
 		for _, found := range regexp.MustCompile(pattern).FindAllStringSubmatch(n.Shell("exec 2>&1; "+help), -1) {
