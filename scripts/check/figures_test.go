@@ -32,7 +32,7 @@ func tableBelow(t *testing.T, name, heading string) (rows [][]string) {
 	return rows
 }
 
-// The README shows a whole table of the slow disks and links, so also the row in which urbd is slowest.
+// The README's headline rows are rows of the measured table. They include the discard, which is furthest from the bare disk.
 func TestREADMEHasTheMeasuredFigures(t *testing.T) {
 	top, err := root()
 	if err != nil {
@@ -40,12 +40,14 @@ func TestREADMEHasTheMeasuredFigures(t *testing.T) {
 	}
 	_, section, _ := strings.Cut(page(t, top, "docs/performance.md"), "\n## On slow disks and links\n")
 	section, _, _ = strings.Cut(section, "\n## ")
-	table := " --- |\n"
-	for _, row := range tableBelow(t, "README.md", "Speed") {
-		table += "| " + strings.Join(row, " | ") + " |\n"
+	rows := tableBelow(t, "README.md", "Speed")
+	for _, row := range rows {
+		if line := "| " + strings.Join(row, " | ") + " |"; !strings.Contains(section, "\n"+line+"\n") {
+			t.Errorf("docs/performance.md, \"On slow disks and links\", lacks this row of the README:\n%s", line)
+		}
 	}
-	if !strings.Contains(section+"\n", table+"\n") {
-		t.Errorf("docs/performance.md, \"On slow disks and links\", has no table with just the README's rows:\n%s", table)
+	if !slices.ContainsFunc(rows, func(row []string) bool { return strings.HasPrefix(row[0], "discard") }) {
+		t.Error("the README leaves out the row in which replication costs most")
 	}
 }
 

@@ -191,9 +191,9 @@ var netOptions = in(SectionNet, GroupNet,
 	done(boolean("allow-remote-read", "yes", nc(37, "allow_remote_read", 1))).
 		says("This node may read from the peer. Turn it off for a peer behind a slow link."),
 	done(unsetDiffers(boolean("tls", "no", nc(38, "tls", 1)))).
-		says("If this option is left out, two nodes with urbd 0.5 or later encrypt their connection without certificates. With yes, they use the certificates that /etc/tlshd.conf names. With no, the data cross the network in clear."),
+		says("If this option is left out, two nodes with urbd encrypt their connection without certificates. With yes, they use the certificates that /etc/tlshd.conf names. With no, the data cross the network in clear."),
 	done(boolean("require-encryption", "no", nc(101, "require_encryption", 1))).
-		says("A peer that does not encrypt is turned away. Together with shared-secret, that keeps out somebody who poses as kernel DRBD or an older urbd. Those two do not know this option."),
+		says("A peer that does not encrypt is turned away. Together with shared-secret, that keeps out somebody who poses as kernel DRBD. DRBD does not know this option."),
 	done(text("witness", "", nc(102, "witness", 0))).
 		says("The peer is a witness at this HOST:PORT, or one that dials this node if the value is 'calls'. shared-secret is then the key of this link. urbdadm writes both when it is given --witness."),
 	done(text("tls-keyring", "", nc(41, "tls_keyring", 32))).
@@ -215,7 +215,7 @@ var diskOptions = in(SectionDisk, GroupDisk,
 	done(fixed(number("size", 0, 1<<41, "0", UnitSector, "bytes", dc(4, "disk_size", 64)))).
 		says("The volume has this size. With 0, it is as large as the smallest disk allows."),
 	done(enum("on-io-error", "detach", dc(6, "on_io_error", 32), "pass_on", "call-local-io-error", "detach")).
-		says("A disk that reports an error is detached (detach), or has the handler local-io-error run (call-local-io-error), or stays in use (pass_on). After a failed read it stays if it is the last good disk, or if the sector can be mended from a peer with urbd 0.4 or later. A failed flush or an error on the meta data always detaches the disk. Applications see the error only if no peer can serve the request."),
+		says("A disk that reports an error is detached (detach), or has the handler local-io-error run (call-local-io-error), or stays in use (pass_on). After a failed read it stays if it is the last good disk, or if the sector can be mended from a peer with urbd. A failed flush or an error on the meta data always detaches the disk. Applications see the error only if no peer can serve the request."),
 	boolean("disk-barrier", "no", dc(16, "disk_barrier", 1)).
 		says("In DRBD, writes are kept in order by barrier requests to the disk."),
 	done(boolean("disk-flushes", "yes", dc(17, "disk_flushes", 1))).

@@ -10,7 +10,7 @@ import (
 
 // The sections of the page on backups are typed one after the other. Those that need systemd or other programs have their own tests.
 func TestManual_Backup(t *testing.T) {
-	r := newReader(t, "alpha", "beta", "vault", "annex", "witness")
+	r := newReader(t, "alpha", "beta", "vault", "annex", "spare")
 	r.on("alpha", "urbdadm init demo alpha:/dev/sdb beta:/dev/sdb && urbdadm wait-sync demo && mkdir files && echo hello >files/hello")
 	r.on("alpha", "mkfs.ext4 -q -E lazy_itable_init=0 -d files /dev/drbd1")
 	sections := sectionsOf(t, "backup.md")

@@ -9,13 +9,24 @@ import (
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
+const witnessHeading = "Or two servers and a witness"
+
+// The page has two ways to set the resource up, and goes on in the same way after both.
 func TestManual_FirstSteps(t *testing.T) {
+	t.Run("tie-breaker", func(t *testing.T) { followFirstSteps(t, witnessHeading) })
+	t.Run("witness", func(t *testing.T) { followFirstSteps(t, "Set up the resource") })
+}
+
+func followFirstSteps(t *testing.T, leftOut string) {
 	r := newReader(t, "alpha", "beta", "gamma")
 	alpha, beta := r.Nodes[0], r.Nodes[1]
 	byHand := map[string]func(){"Pull a cable": alpha.Cut, "Put it back": alpha.Mend}
 	for _, s := range sectionsOf(t, "first-steps.md") {
 		if s.heading == serviceHeading { // The rest needs systemd, and is in TestManual_FirstService.
 			break
+		}
+		if s.heading == leftOut {
+			continue
 		}
 		if do := byHand[s.heading]; do != nil {
 			do()
@@ -42,53 +53,75 @@ func TestManual_Measuring(t *testing.T) {
 	}
 }
 
+// thirdVote says what gamma is when a task begins.
+type thirdVote string
+
+const (
+	tieBreaker thirdVote = "tie-breaker"
+	aWitness   thirdVote = "witness"
+	noVote     thirdVote = "pair"
+)
+
+var eitherVote = []thirdVote{tieBreaker, aWitness}
+
 // task is what a section of the manual needs around its commands.
 type task struct {
 	before func(r *reader) // It brings about the situation that the section begins with.
 	after  func(r *reader) // It checks what is special about the result.
 
-	copies int  // So many disks have to be good and equal afterwards. With 0 there is no resource left.
-	delta  bool // A fourth machine is there.
-	pair   bool // init leaves gamma out.
+	copies int         // So many disks have to be good and equal afterwards. With 0 there is no resource left.
+	delta  bool        // A fourth machine is there.
+	votes  []thirdVote // The task is done once with each of these. Without any, gamma is a tie-breaker.
 }
 
 // Each section of these pages that has commands has a row in tasks, and gets a resource of its own from init.
 func TestManual_Tasks(t *testing.T) {
-	sections := slices.Concat(sectionsOf(t, "routine.md"), sectionsOf(t, "trouble.md"))
+	sections := slices.Concat(sectionsOf(t, "routine.md"), sectionsOf(t, "trouble.md"), sectionsOf(t, "internals/commands.md"))
 	if len(sections) != len(tasks) {
 		t.Errorf("the manual has %d tasks, and the test has %d", len(sections), len(tasks))
 	}
 	for _, s := range sections {
-		t.Run(s.heading, func(t *testing.T) {
-			task, isKnown := tasks[s.heading]
-			if !isKnown {
-				t.Fatal("add a row for this section to tasks")
-			}
-			r := task.setUp(t)
-			r.follow(s)
-			if task.copies > 0 {
-				r.expectWhole(task.copies)
-			}
-			if task.after != nil {
-				task.after(r)
-			}
-		})
+		task, isKnown := tasks[s.heading]
+		if !isKnown {
+			t.Errorf("add a row for the section %q to tasks", s.heading)
+			continue
+		}
+		if task.votes == nil {
+			task.votes = []thirdVote{tieBreaker}
+		}
+		for _, vote := range task.votes {
+			t.Run(s.heading+"/"+string(vote), func(t *testing.T) {
+				r := task.setUp(t, vote)
+				r.follow(s)
+				if task.copies > 0 {
+					r.expectWhole(task.copies)
+				}
+				if task.after != nil {
+					task.after(r)
+				}
+			})
+		}
 	}
 }
 
 // setUp makes the resource of the first steps, with a file on its volume.
-func (task task) setUp(t *testing.T) *reader {
+func (task task) setUp(t *testing.T, vote thirdVote) *reader {
 	names, init := []string{"alpha", "beta", "gamma"}, "urbdadm init demo alpha:/dev/sdb beta:/dev/sdb"
 	if task.delta {
 		names = append(names, "delta")
 	}
-	if !task.pair {
-		init += " gamma:none"
-	}
 	r := newReader(t, names...)
+	switch vote {
+	case tieBreaker:
+		init += " gamma:none"
+	case aWitness:
+		r.on("gamma", "urbd witness")
+		r.on("alpha", "echo TOKEN >token")
+		init += " --witness gamma --token-file token"
+	}
 	r.on("alpha", init+" && urbdadm wait-sync demo && mkdir files && echo hello >files/hello")
 	r.on("alpha", "mkfs.ext4 -q -E lazy_itable_init=0 -d files /dev/drbd1")
-	if !task.pair {
+	if vote != noVote {
 		r.awaitPromise()
 	}
 	if task.before != nil {
@@ -98,16 +131,16 @@ func (task task) setUp(t *testing.T) *reader {
 }
 
 var tasks = map[string]task{
-	"Reboot a node": {copies: 2},
+	"Reboot a node": {copies: 2, votes: eitherVote},
 	"Upgrade urbd":  {copies: 2},
 	"Compare the disks": {copies: 2, after: func(r *reader) {
 		expectText(r.t, r.on("beta", "urbdadm health demo || true"), "All copies were equal")
 	}},
-	"Take a backup": {copies: 2, after: func(r *reader) {
+	"A snapshot of the lower disk": {copies: 2, after: func(r *reader) {
 		expectText(r.t, r.on("alpha", "tar -xzOf /var/backups/demo.tar.gz ./hello"), "hello")
 	}},
 	"Change an option": {copies: 2, after: func(r *reader) { expectText(r.t, r.on("beta", "urbdsetup show demo"), "204800k") }},
-	"Replace a disk": {copies: 2, after: func(r *reader) {
+	"Replace a disk": {copies: 2, votes: eitherVote, after: func(r *reader) {
 		expectText(r.t, r.on("beta", "urbdsetup show demo"), "/dev/sdc")
 		expectText(r.t, r.on("beta", "urbdadm down demo; urbdadm apply-al demo; urbdadm dump-md demo"), "max-peers 4;")
 	}},
@@ -123,10 +156,13 @@ var tasks = map[string]task{
 			expectText(r.t, r.on("beta", "urbdadm down demo; urbdadm apply-al demo; urbdadm dump-md demo"), "max-peers 7;")
 		}},
 	"Add a node":                  {copies: 3, delta: true, after: hasTimers},
-	"Give a pair a tie-breaker":   {copies: 2, pair: true},
+	"Give a pair a tie-breaker":   {copies: 2, votes: []thirdVote{noVote}},
+	"Give a pair a witness":       {copies: 2, votes: []thirdVote{noVote}},
 	"Give the tie-breaker a disk": {copies: 3},
 	"Replace a node":              {copies: 2, delta: true, before: func(r *reader) { r.lose(r.node("beta")) }},
 	"Remove a node":               {copies: 2, delta: true, before: func(r *reader) { r.followTask("routine.md", "Add a node") }},
+	"Replace a server that has a witness": {copies: 2, delta: true, votes: []thirdVote{aWitness},
+		before: func(r *reader) { r.lose(r.node("beta")) }},
 	"Remove a resource": {
 		before: func(r *reader) { r.on("alpha", "mount /dev/drbd1 /mnt") },
 		after: func(r *reader) {
@@ -134,7 +170,7 @@ var tasks = map[string]task{
 			r.on("alpha", "urbdadm init demo alpha:/dev/sdc beta:/dev/sdc gamma:none") // Nothing is left that is in the way.
 		}},
 
-	"The Primary has died": {copies: 2,
+	"The Primary has died": {copies: 2, votes: eitherVote,
 		before: func(r *reader) { r.cutPower(r.node("alpha")); r.await(r.node("beta"), "the loss of alpha", lostAlpha) },
 		after:  func(r *reader) { expectText(r.t, r.on("beta", "urbdadm role demo"), "Primary") }},
 	"The old Primary is back": {copies: 2, before: func(r *reader) {
@@ -147,6 +183,12 @@ var tasks = map[string]task{
 	"All nodes were off": {copies: 2, before: func(r *reader) {
 		r.Each(r.cutPower)
 		r.Each(r.boot)
+	}},
+	"The witness is away": {copies: 2, votes: []thirdVote{aWitness}, before: func(r *reader) {
+		r.witness.Kill()
+		for _, n := range r.members() {
+			awaitOutput(r.t, n, "urbdadm health demo", "could not survive the loss of a node now")
+		}
 	}},
 	"A disk has failed": {copies: 2, before: func(r *reader) {
 		r.on("beta", "urbdadm detach --force demo")
@@ -200,9 +242,10 @@ func (r *reader) expectWhole(copies int) {
 			r.boot(n)
 		}
 	}
+	peers := len(hostSection.FindAll(contentOf(r.t, members[0], resourceFile), -1)) - 1
 	var disks []string
 	for _, n := range members {
-		r.await(n, "all connections", fmt.Sprintf("test $(urbdadm cstate demo | grep -c '^Connected') = %d", len(members)-1))
+		r.await(n, "all connections", fmt.Sprintf("test $(urbdadm cstate demo | grep -c '^Connected') = %d", peers))
 		r.await(n, "good disks", "! urbdsetup status demo | grep -E 'replication:|Inconsistent|Outdated|Consistent|Negotiating|client:no'")
 		expectEqual(r.t, "the file of "+n.Name, contentOf(r.t, n, resourceFile), contentOf(r.t, members[0], resourceFile))
 		if steps := r.enter(n, "urbdadm --dry-run adjust demo"); steps != "" {

@@ -144,7 +144,7 @@ func TestManual_NewStartOfAService(t *testing.T) {
 		t.Skip("six machines with systemd take too long for make test; make long JOB=new-start runs this")
 	}
 	native.NeedCell(t)
-	all := servicelab.Install(t, lab.New(t, lab.Options{Nodes: []string{"alpha", "beta", "gamma", "vault", "annex", "witness"}, DiskMB: 128}), "../../..")
+	all := servicelab.Install(t, lab.New(t, lab.Options{Nodes: []string{"alpha", "beta", "gamma", "vault", "annex", "spare"}, DiskMB: 128}), "../../..")
 	all.Each(func(m *servicelab.Machine) {
 		m.StandInForUblk("/srv/db")
 		m.ConfigurePostgres(servicelab.Address)

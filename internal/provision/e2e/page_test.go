@@ -23,7 +23,7 @@ type step struct {
 }
 
 var (
-	prompt      = regexp.MustCompile(`^([a-z]+)# (.*)$`)
+	prompt      = regexp.MustCompile(`^([a-z]+)[#$] (.*)$`)
 	blockOrHead = regexp.MustCompile("(?ms)^```(\\w*)\n(.*?)^```$|^#+ ([^\n]*)$")
 )
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path"
 	"regexp"
 	"strings"
 	"testing"
@@ -48,6 +49,9 @@ type reader struct {
 	*native.Cluster
 	t       *testing.T
 	devices map[*native.Node]*lab.Proc // The nbdfuse of each node that has /dev/drbd1 at the moment.
+
+	witness *lab.Proc // It is nil until the reader has typed "urbd witness".
+	token   string    // What the witness has printed in the place of TOKEN.
 }
 
 func newReader(t *testing.T, names ...string) *reader {
@@ -60,7 +64,7 @@ func newReader(t *testing.T, names ...string) *reader {
 		n.Shell("mount -t tmpfs own /media; mount -t tmpfs own /var/backups")
 		offerLoopDevices(t, n)
 	})
-	return &reader{c, t, map[*native.Node]*lab.Proc{}}
+	return &reader{Cluster: c, t: t, devices: map[*native.Node]*lab.Proc{}}
 }
 
 func (r *reader) node(name string) *native.Node {
@@ -75,10 +79,12 @@ func (r *reader) node(name string) *native.Node {
 
 var hostSection = regexp.MustCompile(`(?m)^\ton "?(\w+)"? \{`)
 
-// members returns the nodes that alpha's file names.
+// members returns the nodes that alpha's file names. A witness is no node.
 func (r *reader) members() (all []*native.Node) {
 	for _, m := range hostSection.FindAllSubmatch(contentOf(r.t, r.Nodes[0], resourceFile), -1) {
-		all = append(all, r.node(string(m[1])))
+		if name := string(m[1]); name != "witness" {
+			all = append(all, r.node(name))
+		}
 	}
 	return all
 }
@@ -115,7 +121,12 @@ func (r *reader) compare(got string, printed []string) {
 // enter runs a command that has to succeed, says yes to its question, and returns its output.
 func (r *reader) enter(n *native.Node, command string) string {
 	r.t.Helper()
+	if r.witness != nil {
+		command = strings.NewReplacer("TOKEN", r.token, " gamma:none", "").Replace(command) // Routine work says to leave gamma out.
+	}
 	switch {
+	case command == "urbd witness":
+		return r.startWitness(n)
 	case strings.HasPrefix(command, "apt install ./urbd_"): // The package has the daemon hand over.
 		return n.Upgrade()
 	case command == "systemctl reboot":
@@ -137,6 +148,22 @@ func (r *reader) enter(n *native.Node, command string) string {
 		r.closeDevice(n)
 	}
 	return out.Stdout
+}
+
+var printedToken = regexp.MustCompile(`(?m)^token: (\S+)$`)
+
+// startWitness runs a witness with a new folder, and returns its output as the manual shows it.
+func (r *reader) startWitness(n *native.Node) string {
+	r.t.Helper()
+	folder := strings.TrimSpace(n.Run("mktemp", "-d", "/run/witness.XXXXXX"))
+	r.witness = n.Start(path.Base(folder), "urbd", "witness", "--state", folder)
+	output := r.witness.AwaitLog("the witness is ready")
+	found := printedToken.FindStringSubmatch(output)
+	if found == nil {
+		r.t.Fatalf("the witness has printed no token:\n%s", output)
+	}
+	r.token = found[1]
+	return strings.ReplaceAll(output, r.token, "TOKEN")
 }
 
 func (r *reader) openDevice(n *native.Node) {

@@ -48,6 +48,9 @@ func TestManual_TwoMachines(t *testing.T) {
 
 	var witness *lab.Proc
 	for _, s := range sectionsOf(t, "two-machines.md") {
+		if s.heading == "Start a witness" { // TestManual_FirstSteps types that command.
+			continue
+		}
 		if name, startsOne := map[string]string{"Make a resource": "first", "Add or replace a witness": "second"}[s.heading]; startsOne {
 			if witness != nil {
 				witness.Kill()

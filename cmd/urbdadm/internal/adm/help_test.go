@@ -24,7 +24,7 @@ func TestHelpListsTheEverydayCommands(t *testing.T) {
 }
 
 func TestCommandsThatHelpLeavesOutAreOfferedElsewhere(t *testing.T) {
-	page, _, _ := run("urbdadm", "help", "--man")
+	page, _, _ := ours("help", "--man")
 	page = strings.ReplaceAll(page, `\-`, "-")
 	asDRBD, _, _ := run("drbdadm", "--help")
 	for _, task := range tasks {
