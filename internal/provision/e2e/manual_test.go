@@ -142,7 +142,11 @@ var tasks = map[string]task{
 	"Change an option": {copies: 2, after: func(r *reader) { expectText(r.t, r.on("beta", "urbdsetup show demo"), "204800k") }},
 	"Replace a disk": {copies: 2, votes: eitherVote, after: func(r *reader) {
 		expectText(r.t, r.on("beta", "urbdsetup show demo"), "/dev/sdc")
-		expectText(r.t, r.on("beta", "urbdadm down demo; urbdadm apply-al demo; urbdadm dump-md demo"), "max-peers 4;")
+		slots := "max-peers 4;"
+		if r.witness != nil {
+			slots = "max-peers 3;" // A witness can never get a disk.
+		}
+		expectText(r.t, r.on("beta", "urbdadm down demo; urbdadm apply-al demo; urbdadm dump-md demo"), slots)
 	}},
 	"Grow a volume": {copies: 2,
 		before: func(r *reader) { r.node("alpha").Disk(0).Grow(48, 0xaa); r.node("beta").Disk(0).Grow(48, 0xbb) },
