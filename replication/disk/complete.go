@@ -98,13 +98,12 @@ func (d *Device) failed(l *lane, errno unix.Errno) bool {
 			d.send(l)
 			return true
 		}
-	case unix.EOPNOTSUPP, unix.ENOSYS, unix.ENOTTY:
-		if o.phase == mainPart && o.errno == 0 && d.otherWay(o) {
-			d.endZeroersTurn(o)
-			o.begin(mainPart)
-			d.queueZeroing(o)
-			return false
-		}
+	}
+	if isUnsupported(errno) && o.phase == mainPart && o.errno == 0 && d.otherWay(o) {
+		d.endZeroersTurn(o)
+		o.begin(mainPart)
+		d.queueZeroing(o)
+		return false
 	}
 	d.endZeroersTurn(o)
 	if d.flushesPageCache(o) || o.file == d.data && o.phase == postflush {
@@ -115,6 +114,11 @@ func (d *Device) failed(l *lane, errno unix.Errno) bool {
 	}
 	o.fail(int32(errno))
 	return false
+}
+
+// isUnsupported reports whether an errno says that the device does not have an operation.
+func isUnsupported(errno unix.Errno) bool {
+	return errno == unix.EOPNOTSUPP || errno == unix.ENOSYS || errno == unix.ENOTTY
 }
 
 // isMediumError reports whether a bad sector can be the cause of a failed read.
@@ -128,7 +132,7 @@ func (d *Device) otherWay(o *op) bool {
 		o.file.noTrimCmd.Store(true) // Other discards that were under way may have found that out already.
 		return !o.byIoctl
 	}
-	if o.code != opPunch && o.code != opZeroRange {
+	if o.code != opPunch && o.code != opZeroRange || o.stage == punching { // The other ways to zero take room.
 		return false
 	}
 	d.closeWay(o)

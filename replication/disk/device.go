@@ -51,7 +51,7 @@ type Device struct {
 	free    *lane
 	zeros   []byte
 	trim    func(s *uring.SQE, fd int, off, n uint64) // fills in a discard
-	scratch *uring.Mem                                // to look at what was discarded; nil: no such device
+	scratch *uring.Mem                                // to look at what was discarded; nil until it is needed
 	looker  *op                                       // has it
 	lookers fifo                                      // wait for it
 	surveys surveys

@@ -2,8 +2,11 @@ package disk
 
 import (
 	"bytes"
+	"math/bits"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/ublk/uring"
 )
 
 // A discard ends with zeroes, on every disk: replicas would differ else, and what
@@ -15,10 +18,15 @@ import (
 //	                     have none, and many disks keep the space
 //	a hole in a file     zeroes
 //
-// So a device that is known to zero by unmapping is asked for zeroes, and nothing is read.
-// On all others whole granules are discarded, and read: from the first byte that is not zero
-// on, zeroes are written. The parts of granules at both ends are zeroed in any case.
-// A mirror with a member that cannot discard gets zeroes alone, because the read may go to another member.
+// A discard also takes no room on a thin disk, where zeroes that are written do. So it has two steps:
+//
+//  1. The whole granules are given back. A file, and a device that is known to zero by unmapping, is asked for
+//     zeroes there. Any other device gets a discard, if it takes one.
+//  2. All that is not known to be zero by now is read. Zeroes are written only over the blocks that have other
+//     data, because those blocks have their room already.
+//
+// On a mirror the next read may go to another member. So a read counts there only for granules that all members
+// have discarded, and the rest is zeroed without a read.
 //
 // In a thin pool that does not zero new chunks, the zeroes last only until the next write
 // to their chunk. We accept that, as DRBD does, because written zeroes would fill the pool.
@@ -30,19 +38,17 @@ const scratchSize = 256 << 10
 type stage uint8
 
 const (
-	noStage    stage = iota // no discard, or one that is a zeroing
-	discarding              // the whole granules
-	looking                 // reading them, a chunk at a time
-	zeroingEnd              // what is behind them, or all from the first that is not zero on
-	zeroingStart
+	noStage     stage = iota // It is no discard, or one that has become a plain zeroing.
+	punching                 // It asks for zeroes in the whole granules.
+	discarding               // It discards the whole granules.
+	looking                  // It reads a part of its range.
+	overwriting              // It writes zeroes over blocks of that part.
+	zeroing                  // It zeroes a part of a mirror that it has not read.
 
 	// The following stages are those of FindHole and Clear.
 	findingHole // A FindHole waits for its survey.
 	foundData   // A FindHole has found no hole.
 	clearing    // A Clear waits for its survey.
-	unmapping   // A Clear discards the whole granules.
-	checking    // A Clear reads a part of its range.
-	overwriting // A Clear writes zeroes over that part.
 )
 
 // span is a range of bytes.
@@ -62,81 +68,180 @@ func (l *Limits) granules(s span) span {
 	return span{}
 }
 
-// Discard makes n bytes from off of the data device read as zero, and gives their
-// space back where the device can.
-func (d *Device) Discard(id uint64, off, n uint64, fua bool) {
-	f := d.data
-	all := span{off, off + n}
-	whole := f.limits.granules(all)
-	unmaps := f.limits.unmapsZeroes && !f.noPunch.Load()
-	if !f.block || unmaps || !f.limits.Discard || f.noDiscard.Load() || whole.from == whole.end {
-		d.WriteZeroes(id, off, n, true, fua)
-		return
-	}
-	o := d.start(id, f, opDiscard, off, n)
-	if o.errno == 0 {
-		o.stage, o.all, o.inner = discarding, all, whole
-		o.off, o.n = whole.from, whole.end-whole.from
-	}
-	o.fua = fua
-	d.submit(o)
+// discarded is how far a discard has come.
+type discarded struct {
+	all    span   // The whole range.
+	given  span   // The granules that have been given back. It is empty if none has.
+	isZero bool   // Those granules are zeroes for certain, and need not be read.
+	part   span   // The part that was read or zeroed last. All before it is done.
+	dirty  uint64 // A bit for each block of that part over which zeroes have yet to be written.
 }
 
-// nextStage goes on with a discard. It returns false when it has ended.
+// Discard makes n bytes from off of the data device read as zero, and gives their
+// space back where the device can. It takes no space that the range did not have.
+func (d *Device) Discard(id uint64, off, n uint64, fua bool) {
+	o := d.start(id, d.data, opDiscard, off, n)
+	o.fua = fua
+	if o.errno != 0 || n == 0 {
+		d.submit(o)
+		return
+	}
+	d.busy++
+	o.all = span{off, off + n}
+	d.giveBack(o)
+	d.pump()
+}
+
+// giveBack begins the first step of a discard, or the second if the device has no way to do the first.
+func (d *Device) giveBack(o *op) {
+	f := o.file
+	if o.given = o.all; f.block {
+		o.given = f.limits.granules(o.all)
+	}
+	hasGranules := o.given.from != o.given.end
+	switch {
+	case hasGranules && (!f.block || f.limits.unmapsZeroes) && !f.noPunch.Load():
+		o.stage, o.code = punching, opPunch
+	case hasGranules && f.block && f.limits.Discard && !f.noDiscard.Load():
+		o.stage, o.code = discarding, opDiscard
+	default:
+		o.given = span{}
+		d.wipe(o, o.all.from)
+		return
+	}
+	o.off, o.n = o.given.from, o.given.end-o.given.from
+	o.begin(mainPart)
+	d.queue(o)
+}
+
+// nextStage goes on with a discard, a Clear or a FindHole. It returns false when that has ended.
 func (d *Device) nextStage(o *op) bool {
 	d.tellProgress(o)
-	if o.stage >= findingHole {
-		return d.nextClearStage(o)
-	}
 	switch o.stage {
+	case findingHole, clearing:
+		d.endSurvey(o)
+		return true
+	case foundData:
+		o.errno = NoHole
+		return false
+	case punching:
+		if isUnsupported(unix.Errno(o.errno)) { // A driver may withdraw its write-zeroes at any time.
+			o.errno = 0
+			o.file.noPunch.Store(true)
+			d.giveBack(o)
+			return true
+		}
+		o.isZero = true
+		return o.errno == 0 && d.wipe(o, o.all.from)
 	case discarding:
 		if o.errno != 0 {
 			d.distrust(o)
-			return d.zero(o, zeroingEnd, span{o.inner.from, o.all.end})
 		}
-		o.stage, o.off = looking, o.inner.from
-		d.look(o)
-		return true
+		return d.wipe(o, o.all.from)
 	case looking:
-		if o.errno != 0 || !bytes.Equal(o.mem, d.zeros[:len(o.mem)]) {
-			d.distrust(o)
-			d.looked(o)
-			return d.zero(o, zeroingEnd, span{o.off, o.all.end})
-		}
-		if o.off += o.n; o.off < o.inner.end {
-			d.look(o)
-			return true
-		}
+		o.dirty = d.dirtyBlocks(o)
 		d.looked(o)
-		return d.zero(o, zeroingEnd, span{o.inner.end, o.all.end})
-	case zeroingEnd:
-		return o.errno == 0 && d.zero(o, zeroingStart, span{o.all.from, o.inner.from})
+		if o.dirty != 0 && o.given.has(o.part.from) {
+			if d.distrust(o); o.file.isMirror {
+				return d.wipe(o, o.part.from)
+			}
+		}
+		o.errno = 0 // What cannot be read is overwritten.
 	}
-	return false
+	return o.errno == 0 && (d.overwrite(o) || d.wipe(o, o.part.end))
 }
 
-// distrust has zeroes written from now on: a device that does not discard, or returns
-// something else than zeroes afterwards, will do so again.
+func (s span) has(at uint64) bool { return s.from <= at && at < s.end }
+
+// distrust follows a discard that has failed, or has left something other than zeroes. The device will do so again, and
+// gets no more discards. The exception is a device that is known to be thin: a pool may be read-only for a while.
 func (d *Device) distrust(o *op) {
-	if o.errno != int32(unix.EINVAL) {
+	if o.errno != int32(unix.EINVAL) && !d.surveys.known.zeroesStay {
 		o.file.noDiscard.Store(true)
 	}
-	o.errno = 0
+	o.errno, o.given = 0, span{}
 }
 
-// zero begins the stage that zeroes a range. There may be nothing to do in it.
-func (d *Device) zero(o *op, s stage, r span) bool {
-	o.stage = s
-	if r.from == r.end {
-		return d.nextStage(o)
+// wipe goes on with the second step of a discard at byte at. It returns false if nothing is left.
+func (d *Device) wipe(o *op, at uint64) bool {
+	if o.isZero && o.given.has(at) {
+		at = o.given.end
 	}
-	o.code, o.mem, o.off, o.n = opPunch, nil, r.from, r.end-r.from
+	if at == o.all.end {
+		return false
+	}
+	o.part, o.dirty = span{at, o.all.end}, 0
+	isGiven := o.given.has(at)
+	if isGiven {
+		o.part.end = o.given.end
+	} else if at < o.given.from {
+		o.part.end = o.given.from
+	}
+	if (isGiven || !o.file.isMirror) && d.makeScratch() == nil {
+		o.stage, o.part.end = looking, min(o.part.end, at+scratchSize-o.file.limits.intoBlock(at))
+		d.look(o)
+		return true
+	}
+	o.stage, o.code, o.off, o.n = zeroing, opPunch, at, o.part.end-at
 	d.possible(o).begin(mainPart)
 	d.queueZeroing(o)
 	return true
 }
 
-// look reads the next chunk of what was discarded. There is one buffer for that:
+// allocationBlock is the smallest unit in which a disk is taken to allocate its room.
+func (l *Limits) allocationBlock() uint64 { return uint64(max(pageSize, l.LogicalBlock)) }
+
+var _ [64 - scratchSize/pageSize]struct{} // The field dirty has a bit for each block of the scratch buffer.
+
+// intoBlock returns how far byte at lies behind the start of its allocation block.
+func (l *Limits) intoBlock(at uint64) uint64 {
+	size := l.allocationBlock()
+	return (at + size - uint64(l.DiscardAlignment)%size) % size
+}
+
+// blockStart returns where block i of a discard's current part begins. The first and the last block may be cut short.
+func (o *op) blockStart(i int) uint64 {
+	if i == 0 {
+		return o.part.from
+	}
+	l := &o.file.limits
+	return min(o.part.from+uint64(i)*l.allocationBlock()-l.intoBlock(o.part.from), o.part.end)
+}
+
+// dirtyBlocks returns a bit for each block that a read has not shown to be zeroes.
+func (d *Device) dirtyBlocks(o *op) (dirty uint64) {
+	for i := 0; o.blockStart(i) < o.part.end; i++ {
+		block := o.mem[o.blockStart(i)-o.part.from : o.blockStart(i+1)-o.part.from]
+		if o.errno != 0 || !bytes.Equal(block, d.zeros[:len(block)]) {
+			dirty |= 1 << i
+		}
+	}
+	return dirty
+}
+
+// overwrite writes zeroes over the next run of dirty blocks. It returns false if there is none.
+func (d *Device) overwrite(o *op) bool {
+	if o.dirty == 0 {
+		return false
+	}
+	first := bits.TrailingZeros64(o.dirty)
+	end := first + bits.TrailingZeros64(^(o.dirty >> first))
+	o.dirty = o.dirty >> end << end
+	o.stage, o.code, o.off, o.n = overwriting, opWriteZeros, o.blockStart(first), o.blockStart(end)-o.blockStart(first)
+	o.begin(mainPart)
+	d.queue(o)
+	return true
+}
+
+// makeScratch allocates the buffer into which discarded ranges are read, unless it exists.
+func (d *Device) makeScratch() (err error) {
+	if d.scratch == nil {
+		d.scratch, err = uring.NewMem(scratchSize, uring.MemOptions{})
+	}
+	return err
+}
+
+// look reads the current part of a discard. There is one buffer for that:
 // others wait for it.
 func (d *Device) look(o *op) {
 	if d.looker != nil && d.looker != o {
@@ -144,7 +249,7 @@ func (d *Device) look(o *op) {
 		return
 	}
 	d.looker = o
-	o.code, o.n = opRead, min(o.inner.end-o.off, uint64(len(d.scratch.Bytes())))
+	o.code, o.off, o.n = opRead, o.part.from, o.part.end-o.part.from
 	o.mem = d.scratch.Bytes()[:o.n]
 	o.begin(mainPart)
 	d.queue(o)

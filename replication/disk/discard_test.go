@@ -91,6 +91,7 @@ func TestDiscard_DisksStayEqual(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 7))
 		for i, m := range moods {
 			m.change(rand.New(rand.NewPCG(seed, uint64(i))))
+			m.f.isMirror = m.r.IntN(4) == 0
 		}
 		for range 3 {
 			for half := range 2 { // two at a time, of ranges that do not touch

@@ -15,6 +15,6 @@
 // A Device splits what the device can't take at once, goes on after short
 // transfers, chooses the way to discard and to zero that the device has, and
 // knows whether a flush is worth anything there. What was discarded reads as
-// zeroes, whatever the device does (discard.go). For a resync it finds holes, and
-// clears ranges without changing how the device is provisioned (holes.go).
+// zeroes whatever the device does, and takes no room (discard.go). For a resync it finds
+// holes, and clears ranges without changing how the device is provisioned (holes.go).
 package disk

@@ -24,6 +24,8 @@ type File struct {
 	limits Limits
 	recent recentWrites
 
+	isMirror bool // Two reads of a block may go to different copies.
+
 	noDiscard   atomic.Bool // it doesn't, or what it returns afterwards is not zero
 	noTrimCmd   atomic.Bool // BLOCK_URING_CMD_DISCARD
 	noPunch     atomic.Bool
@@ -177,9 +179,11 @@ func (f *File) inspect() error {
 		if err == nil {
 			f.limits.MemAlign, _ = f.alignment()
 		}
-		if dir, err := sysfsDir(st.Rdev); err == nil && f.limits.Discard {
-			f.noDiscard.Store(stackOf(dir, askMapper).dropsDiscards)
-			f.limits.unmapsZeroes = f.limits.MaxWriteZeroes > 0 && unmapsZeroes(dir)
+		if dir, err := sysfsDir(st.Rdev); err == nil {
+			layers := stackOf(dir, askMapper)
+			f.isMirror = layers.hidesCopies
+			f.noDiscard.Store(layers.dropsDiscards)
+			f.limits.unmapsZeroes = f.limits.Discard && f.limits.MaxWriteZeroes > 0 && unmapsZeroes(dir)
 		}
 	case unix.S_IFREG:
 		if err = unix.Flock(f.fd, unix.LOCK_EX|unix.LOCK_NB); err == unix.EWOULDBLOCK {

@@ -1,12 +1,9 @@
 package disk
 
 import (
-	"bytes"
 	"time"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/urbd/urbd/ublk/uring"
 )
 
 // This file has the two operations that keep a resync thin: FindHole on the source, and Clear on the target.
@@ -138,80 +135,22 @@ func (d *Device) afterSurvey(o *op, hole bool) {
 	o.stage = noStage
 	o.begin(mainPart)
 	mayUnmap := o.discard && !known.showsOldData || known.sparse
-	whole := f.limits.granules(o.all)
-	discards := mayUnmap && (known.zeroesStay || known.readProves) && f.block && f.limits.Discard && !f.noDiscard.Load() && whole.from != whole.end
+	givesBack := mayUnmap && (known.zeroesStay || known.readProves && f.limits.Discard)
 	switch {
 	case hole:
 		o.code = opNop
 	case finding:
 		o.code, o.stage = opNop, foundData
-	case f.block && known.zeroesStay && (mayUnmap || !known.full) && d.makeScratch() == nil:
-		if !discards {
-			d.check(o, o.all.from)
-			return
-		}
-		o.code, o.stage, o.off, o.n = opDiscard, unmapping, whole.from, whole.end-whole.from
-	case discards && d.scratch != nil:
-		o.code, o.stage, o.inner, o.off, o.n = opDiscard, discarding, whole, whole.from, whole.end-whole.from
+	case givesBack:
+		d.giveBack(o)
+		return
+	case f.block && known.zeroesStay && !known.full: // It may be thin, so zeroes are written only over other data.
+		d.wipe(o, o.all.from)
+		return
 	case mayUnmap:
 		o.code = opPunch
 	default:
 		o.code = opZeroRange
 	}
 	d.queue(d.possible(o))
-}
-
-// nextClearStage goes on with a FindHole or a Clear. It returns false when the operation has ended.
-//
-// On a thin block device, Clear discards the whole granules and then reads all of its range. It writes
-// zeroes only over what is not zero. So it allocates no chunk, however little of that chunk it covers.
-func (d *Device) nextClearStage(o *op) bool {
-	switch o.stage {
-	case findingHole, clearing:
-		d.endSurvey(o)
-		return true
-	case foundData:
-		o.errno = NoHole
-		return false
-	case unmapping:
-		o.errno = 0 // What a failed discard has left is overwritten.
-		return d.check(o, o.all.from)
-	case checking:
-		zero := o.errno == 0 && bytes.Equal(o.mem, d.zeros[:len(o.mem)])
-		d.looked(o)
-		if zero {
-			return d.check(o, o.off+o.n)
-		}
-		o.errno, o.stage, o.code = 0, overwriting, opWriteZeros
-		o.begin(mainPart)
-		d.queue(o)
-		return true
-	}
-	return o.errno == 0 && d.check(o, o.off+o.n)
-}
-
-// check reads the next part of a Clear, from byte at on. It returns false if nothing is left. A part
-// stays within one granule, so that overwriting it can't allocate the next one.
-func (d *Device) check(o *op, at uint64) bool {
-	if at == o.all.end {
-		return false
-	}
-	o.stage, o.off, o.inner = checking, at, span{at, o.all.end}
-	if l := &o.file.limits; l.DiscardGranularity >= smallestChunk {
-		size := uint64(l.DiscardGranularity)
-		o.inner.end = min(o.all.end, at+size-(at+size-uint64(l.DiscardAlignment)%size)%size)
-	}
-	d.look(o)
-	return true
-}
-
-// smallestChunk is the smallest unit in which a thin pool allocates.
-const smallestChunk = 64 << 10
-
-// makeScratch allocates the buffer into which discarded ranges are read, unless it exists.
-func (d *Device) makeScratch() (err error) {
-	if d.scratch == nil {
-		d.scratch, err = uring.NewMem(scratchSize, uring.MemOptions{})
-	}
-	return err
 }

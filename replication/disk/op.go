@@ -42,8 +42,8 @@ type op struct {
 	discard bool // of a Clear: it may give space back on any device
 	byIoctl bool // The discard that is under way went by BLKDISCARD, which is the last way to discard.
 
-	stage      stage // of a discard, a Clear or a FindHole
-	all, inner span  // all of it, and its whole granules
+	stage stage // of a discard, a Clear or a FindHole
+	discarded
 
 	issued uint64 // bytes handed to lanes, in this phase
 	lanes  int    // parts in flight

@@ -64,7 +64,10 @@ func provisioningOf(fd int) provisioning {
 		// A discard does not take its reservation from a ZFS volume that has one.
 		p = provisioning{zeroesStay: true, sparse: true}
 	}
-	p.readProves = p.zeroesStay || !stackOf(dir, askMapper).hidesCopies
+	if p.readProves = p.zeroesStay; !p.zeroesStay {
+		layers := stackOf(dir, askMapper)
+		p.readProves = !layers.hidesCopies && !layers.showsOldData
+	}
 	return p
 }
 

@@ -15,10 +15,12 @@ import (
 // stack is what the layers of a block device do to a discard.
 type stack struct {
 	// hidesCopies is true if a layer may answer two reads of a discarded range differently. A mirror reads from any one
-	// of its members, a cache from either of its devices, and a thin pool without zeroing shows old data after the next write.
+	// of its members, and a cache from either of its devices.
 	hidesCopies bool
 	// dropsDiscards is true if such a layer also has a member that cannot discard. md ignores the discard for that member.
 	dropsDiscards bool
+	// showsOldData is true if a layer is a thin pool without zeroing, where old data appear at the next write to a chunk.
+	showsOldData bool
 }
 
 // These kinds of md arrays and of device-mapper targets keep each block in one place.
@@ -50,7 +52,7 @@ func stackOf(dir string, ask func(dev uint64, table bool) (mapperTarget, error))
 		case err != nil: // The table has several lines, or we may not see it. The names that LVM gives the members still tell.
 			s.hidesCopies = slices.ContainsFunc(members, isCopyOfLVM)
 		case target.kind == "thin": // A discarded chunk is not read from the devices below.
-			return stack{hidesCopies: thinProvisioning(unix.Mkdev(major, minor), ask).showsOldData}
+			return stack{showsOldData: thinProvisioning(unix.Mkdev(major, minor), ask).showsOldData}
 		default:
 			s.hidesCopies = !slices.Contains(plainTargets, target.kind)
 		}
@@ -61,6 +63,7 @@ func stackOf(dir string, ask func(dev uint64, table bool) (mapperTarget, error))
 	for _, member := range members {
 		below := stackOf(member, ask)
 		s.hidesCopies = s.hidesCopies || below.hidesCopies
+		s.showsOldData = s.showsOldData || below.showsOldData
 		s.dropsDiscards = s.dropsDiscards || below.dropsDiscards || hasCopies && !canDiscard(member)
 	}
 	return s

@@ -63,9 +63,9 @@ func TestStackOf(t *testing.T) {
 		}
 		return mapperTarget{}, errors.New("no answer")
 	}
-	plain, hides, drops := stack{}, stack{hidesCopies: true}, stack{true, true}
+	plain, hides, drops := stack{}, stack{hidesCopies: true}, stack{hidesCopies: true, dropsDiscards: true}
 	for name, want := range map[string]stack{"ssd": plain, "ssd/ssd1": plain, "stripe": plain, "plain": plain, "segments": plain, "thin": plain,
-		"mirror": hides, "unseen": hides, "encrypted": hides, "bcache": hides, "mixed": drops, "mixed/mixed1": drops, "above": drops, "lvmraid": drops} {
+		"mirror": hides, "unseen": hides, "encrypted": {showsOldData: true}, "bcache": hides, "mixed": drops, "mixed/mixed1": drops, "above": drops, "lvmraid": drops} {
 		if got := stackOf(filepath.Join(sys, name), ask); got != want {
 			t.Errorf("%s: %+v, want %+v", name, got, want)
 		}

@@ -71,3 +71,41 @@ func TestWrite_ThinPool(t *testing.T) {
 		lab.SameData(t, &lab.Disk{Raw: c.a.Disk(v).Path}, &lab.Disk{Raw: c.b.Disk(v).Path}, d.Size<<10)
 	}
 }
+
+// A discard takes no chunk of a pool on either node, also if it covers only a part of one, or if the pool takes no discards.
+func TestWrite_DiscardOnThinPool(t *testing.T) {
+	c := newCluster(t, resource{volumes: 2, sizeMB: 132, kept: true, modules: []string{"dm_thin_pool"}})
+	c.a.makeThin(0, "0")
+	c.a.makeThin(1, "0")
+	c.b.makeThin(0, "1 skip_block_zeroing")
+	c.b.makeThin(1, "1 ignore_discard")
+	for _, h := range c.both() {
+		h.WriteFile("/etc/urbd.conf", c.Expand(c.r.config()))
+		h.t.Cleanup(h.clear) // The daemon has to let go of the thin volumes before they are removed.
+		h.adm("create-md", "--force", "--checksums", "all")
+	}
+	c.up()
+	c.a.adm("primary", "r0")
+	for v := range 2 {
+		c.a.Run("dd", "if=/dev/urandom", "of="+c.a.dev(v), "bs=4M", "seek=1", "count=2", "iflag=fullblock", "oflag=direct", "status=none")
+		before := [2]int{c.a.chunks(v), c.b.chunks(v)}
+		// The first range ends in the first chunk with data, and the second covers all of the other one.
+		for _, kib := range [][2]int{{3 << 10, 2 << 10}, {7 << 10, 14 << 10}, {25 << 10, 64}, {31 << 10, 2 << 10}} {
+			c.a.Run("blkdiscard", "--force", "-o", fmt.Sprintf("%dKiB", kib[0]), "-l", fmt.Sprintf("%dKiB", kib[1]), c.a.dev(v))
+		}
+		want := [2]int{before[0] - 1, before[1] - 1 + v}
+		if got := [2]int{c.a.chunks(v), c.b.chunks(v)}; got != want {
+			t.Errorf("volume %d had %v chunks, has %v, and should have %v", v, before, got, want)
+		}
+		c.a.Shell(fmt.Sprintf("cmp -i 7M -n 14M %[1]s /dev/zero; cmp -i 3M -n 2M %[1]s /dev/zero; cat %[1]s >/dev/null", c.a.dev(v)))
+	}
+	c.a.adm("secondary", "r0")
+	for v, d := range c.a.status().Devices {
+		lab.SameData(t, &lab.Disk{Raw: c.a.Disk(v).Path}, &lab.Disk{Raw: c.b.Disk(v).Path}, d.Size<<10)
+	}
+	for _, h := range c.both() {
+		if alarms := lab.Mismatches(h.daemon.Log()); len(alarms) > 0 {
+			t.Errorf("%s has raised an alarm: %s", h.Name, alarms[0].Line)
+		}
+	}
+}
