@@ -121,7 +121,7 @@ func (c *Controller) Delete(ctx context.Context, id int) error {
 }
 
 // DeleteAsync is Delete that does not wait for the last reference; the id is
-// taken until then.
+// taken until then. Linux 6.8 lacks the command: see DeleteWithoutWaiting.
 func (c *Controller) DeleteAsync(ctx context.Context, id int) error {
 	return c.do(ctx, uapi.CmdDelDevAsync, forDev(id, 0), nil)
 }

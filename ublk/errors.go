@@ -43,15 +43,18 @@ func (e *CommandError) Unwrap() error { return e.Errno }
 
 // Is knows the errnos that mean an error of this package.
 func (e *CommandError) Is(target error) bool {
-	return target == ErrPermission && e.Errno == unix.EPERM || target == ErrUnsupported && e.Errno == unix.EOPNOTSUPP
+	return target == ErrPermission && e.Errno == unix.EPERM || target == ErrUnsupported && (e.Errno == unix.EOPNOTSUPP || e.Errno == errnoNotSupp)
 }
+
+// errnoNotSupp is the kernel's own ENOTSUPP. Until a fix of November 2024 the driver answers an unknown command with it.
+const errnoNotSupp = unix.Errno(524)
 
 // hint says what the errno means for the command and what to do.
 func (e *CommandError) hint() string {
 	switch e.Errno {
 	case unix.EPERM:
 		return " (" + ErrPermission.Error() + ")"
-	case unix.EOPNOTSUPP:
+	case unix.EOPNOTSUPP, errnoNotSupp:
 		return " (" + ErrUnsupported.Error() + ")"
 	}
 	type key struct {

@@ -14,3 +14,10 @@ func (c *Controller) GetParams(ctx context.Context, id int) (uapi.Params, error)
 	err := c.do(ctx, uapi.CmdGetParams, forDev(id, 0), bytesOf(&p))
 	return p, err
 }
+
+// Linux68 is a controller whose DEL_DEV_ASYNC has a number that the driver does not know, as on Linux 6.8.
+type Linux68 struct{ *Controller }
+
+func (c Linux68) DeleteAsync(ctx context.Context, id int) error {
+	return c.do(ctx, uapi.CmdDelDevAsync|0xff, forDev(id, 0), nil)
+}

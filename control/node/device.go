@@ -77,7 +77,7 @@ func (r *resource) prepareDevice(ctx context.Context, v *volume) error {
 	}
 	lim := deviceLimits(&v.conf, &st.Limits)
 	tag := frontend.NewTag()
-	info, err := driver.Add(ctx, ublk.AddOptions{
+	info, err := addDevice(ctx, driver, ublk.AddOptions{
 		ID: int(v.minor), Queues: 1, Depth: r.n.cfg.Depth, MaxIOBytes: lim.BufBytes(frontend.LargestIO(driver, r.n.cfg.MaxIO)),
 		Flags: recoveryFlags, Wish: uapi.FUpdateSize, Tag: tag,
 	})
@@ -90,6 +90,26 @@ func (r *resource) prepareDevice(ctx context.Context, v *volume) error {
 		return errors.Join(fmt.Errorf("volume %d: %w", v.number, err), r.tearDownDevice(ctx, v))
 	}
 	return nil
+}
+
+// addDevice adds a device. If a dead device of this node has the id, that one is deleted first. No record need name it:
+// the run directory may have been lost, and urbd forgets a device when its volume is deleted.
+func addDevice(ctx context.Context, driver frontend.Driver, o ublk.AddOptions) (uapi.DevInfo, error) {
+	info, err := driver.Add(ctx, o)
+	if !errors.Is(err, unix.EEXIST) {
+		return info, err
+	}
+	old, failure := driver.Info(ctx, o.ID)
+	if failure == nil && (old.State != uapi.DevDead || !frontend.HasNodeMark(old.SrvFlags)) {
+		return info, err
+	}
+	if failure == nil {
+		failure = ublk.DeleteWithoutWaiting(ctx, driver, o.ID)
+	}
+	if failure != nil && !errors.Is(failure, unix.ENODEV) {
+		return info, errors.Join(err, failure)
+	}
+	return driver.Add(ctx, o)
 }
 
 // configureDevice gives a device that has just been added its size, its limits and its engine.
@@ -227,6 +247,9 @@ func (r *resource) tearDownDevice(ctx context.Context, v *volume) error {
 
 // stopDevice stops a device. The engine goes on serving it until the kernel has taken all tags back.
 func (r *resource) stopDevice(ctx context.Context, v *volume) error {
+	if v.dev.stopped {
+		return nil
+	}
 	driver, err := r.n.ensureDriver(ctx)
 	if err != nil {
 		return err
@@ -247,7 +270,8 @@ func (r *resource) stopDevice(ctx context.Context, v *volume) error {
 	return nil
 }
 
-// deleteDevice deletes a stopped device. The volume forgets the device even if that fails.
+// deleteDevice deletes a stopped device. If that fails, the volume keeps the device as a dropped one, and the deletion is
+// tried again.
 func (r *resource) deleteDevice(ctx context.Context, v *volume) error {
 	driver, err := r.n.ensureDriver(ctx)
 	if err != nil {
@@ -256,18 +280,29 @@ func (r *resource) deleteDevice(ctx context.Context, v *volume) error {
 	if v.dev.registered {
 		r.n.registry.Remove(r.n.major, v.minor)
 	}
+	v.dev.registered, v.dev.live = false, false
 	_ = os.Remove(r.udevFile(v)) // udev may have been quicker.
 	if v.dev.dropped {
-		err = driver.DeleteAsync(ctx, v.dev.id)
-	} else {
-		err = driver.Delete(ctx, v.dev.id)
+		err = deleteDroppedDevice(ctx, driver, v)
+	} else if err = driver.Delete(ctx, v.dev.id); err != nil {
+		r.markDropped(v)
+		r.reconcileSoon()
 	}
-	if errors.Is(err, unix.ENODEV) {
-		err = nil
+	if err != nil && !errors.Is(err, unix.ENODEV) {
+		return err
 	}
 	r.setDevice(v, nil, 0)
 	r.pinSize(v, false)
-	return err
+	return nil
+}
+
+// deleteDroppedDevice does not wait for the device's users. An earlier attempt may have freed the id although it has
+// failed, so the id may be another server's by now.
+func deleteDroppedDevice(ctx context.Context, driver frontend.Driver, v *volume) error {
+	if info, err := driver.Info(ctx, v.dev.id); err != nil || info.SrvFlags != v.tag {
+		return err
+	}
+	return ublk.DeleteWithoutWaiting(ctx, driver, v.dev.id)
 }
 
 // markDropped notes that the devices of vols are to be removed without waiting for their users.

@@ -28,6 +28,11 @@ type fakeUblk struct {
 
 	broken string // This command fails every time.
 
+	// linux68 makes the driver know only the commands of Linux 6.8. It answers all others with this errno.
+	linux68 unix.Errno
+	// unclosed are the devices that a program keeps open after they have been stopped. They keep their numbers.
+	unclosed map[int]bool
+
 	writers   bool   // The users of a device have it open for writing.
 	resizable bool   // The driver has UPDATE_SIZE.
 	slow      bool   // The driver notices the end of a server only at START_USER_RECOVERY.
@@ -41,11 +46,12 @@ type fakeDevice struct {
 	queue    *enginetest.Queue // The queue of the device's current server.
 	kill     bool              // The next completion crashes the engine.
 	readOnly bool
+	gone     bool // The device has been deleted, and only its number is still taken.
 	begun    bool // A recovery has been started, and nothing has been fetched since.
 }
 
 func newFakeUblk() *fakeUblk {
-	return &fakeUblk{devs: map[int]*fakeDevice{}, fail: map[string]error{}, busy: map[int][]ublk.Holder{}}
+	return &fakeUblk{devs: map[int]*fakeDevice{}, fail: map[string]error{}, busy: map[int][]ublk.Holder{}, unclosed: map[int]bool{}}
 }
 
 // do runs f on a device, unless the command is to fail.
@@ -80,6 +86,9 @@ func (u *fakeUblk) change(f func()) {
 	f()
 }
 
+// flagsOfLinux68 is what Linux 6.8 answers to GET_FEATURES.
+const flagsOfLinux68 = 0x1fe
+
 var errInjected = errors.New("injected")
 
 // device returns a copy of a device, or nil if there is none.
@@ -102,6 +111,9 @@ func (u *fakeUblk) count() int {
 func (u *fakeUblk) Add(_ context.Context, o ublk.AddOptions) (info uapi.DevInfo, err error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
+	if lacks := o.Flags &^ flagsOfLinux68; u.linux68 != 0 && lacks != 0 {
+		return info, ublk.Features{Mask: flagsOfLinux68}.Need(lacks)
+	}
 	if u.devs[o.ID] != nil {
 		return info, unix.EEXIST
 	}
@@ -139,17 +151,56 @@ func (u *fakeUblk) Stop(_ context.Context, id int) error {
 	})
 }
 
-func (u *fakeUblk) Delete(_ context.Context, id int) error {
+// Delete waits for the last close, as DEL_DEV does. The fake ends that wait only with ctx.
+func (u *fakeUblk) Delete(ctx context.Context, id int) error {
+	if err := u.remove(id); err != nil {
+		return err
+	}
+	if d := u.device(id); d == nil || !d.gone {
+		return nil
+	}
+	<-ctx.Done()
+	return errors.Join(&ublk.CommandError{Command: uapi.CmdDelDev, DevID: uint32(id), Errno: unix.EINTR}, ctx.Err())
+}
+
+func (u *fakeUblk) DeleteAsync(_ context.Context, id int) error {
+	if err := u.refusalOfLinux68(uapi.CmdDelDevAsync, id); err != nil {
+		return err
+	}
+	return u.remove(id)
+}
+
+func (u *fakeUblk) remove(id int) error {
 	return u.do("delete", id, func(d *fakeDevice) error {
 		if d.queue != nil {
 			return errors.New("deleted while served")
 		}
-		delete(u.devs, id)
+		if d.gone = true; !u.unclosed[id] {
+			delete(u.devs, id)
+		}
 		return nil
 	})
 }
 
-func (u *fakeUblk) DeleteAsync(ctx context.Context, id int) error { return u.Delete(ctx, id) }
+// closeStopped is the last close of a device that has been stopped.
+func (u *fakeUblk) closeStopped(id int) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	delete(u.unclosed, id)
+	if d := u.devs[id]; d != nil && d.gone {
+		delete(u.devs, id)
+	}
+}
+
+// refusalOfLinux68 returns the answer to a command that came after Linux 6.8, or nil if the driver knows it.
+func (u *fakeUblk) refusalOfLinux68(command uapi.CmdOp, id int) error {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.linux68 == 0 {
+		return nil
+	}
+	return &ublk.CommandError{Command: command, DevID: uint32(id), Errno: u.linux68}
+}
 
 func (u *fakeUblk) StartRecovery(_ context.Context, id int) error {
 	return u.do("start-recovery", id, func(d *fakeDevice) error {
@@ -180,10 +231,13 @@ func (u *fakeUblk) EndRecovery(_ context.Context, id, _ int) error {
 func (u *fakeUblk) CanResize() bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	return u.resizable
+	return u.resizable && u.linux68 == 0
 }
 
 func (u *fakeUblk) UpdateSize(_ context.Context, id int, sectors uint64) error {
+	if err := u.refusalOfLinux68(uapi.CmdUpdateSize, id); err != nil {
+		return err
+	}
 	return u.do("update-size", id, func(d *fakeDevice) error { d.param.Basic.DevSectors = sectors; return nil })
 }
 

@@ -57,10 +57,10 @@ func (s shape) suits(want shape) bool {
 // removeMisfitDevice removes the unused device of a Secondary if its size or limits no longer suit the
 // volume. That happens when a peer has connected or another disk has been attached.
 func (r *resource) removeMisfitDevice(ctx context.Context, v *volume) error {
-	if v.dev == nil || r.isPrimary() || r.awaitsThrownOutClients(v) {
+	if v.dev == nil || r.isPrimary() && !v.dev.stopped || r.awaitsThrownOutClients(v) {
 		return nil
 	}
-	if v.dev.dropped { // A forced demotion could not remove the device.
+	if v.dev.dropped { // A forced demotion or a deletion could not remove the device.
 		return r.tearDownDevice(ctx, v)
 	}
 	if !v.dev.served {

@@ -29,7 +29,7 @@ const (
 	CmdStartUserRecovery CmdOp = iocReadWrite | ctrlCmd | 0x10
 	CmdEndUserRecovery   CmdOp = iocReadWrite | ctrlCmd | 0x11
 	CmdGetFeatures       CmdOp = iocRead | ctrlCmd | 0x13
-	CmdDelDevAsync       CmdOp = iocRead | ctrlCmd | 0x14
+	CmdDelDevAsync       CmdOp = iocRead | ctrlCmd | 0x14      // 6.9
 	CmdUpdateSize        CmdOp = iocReadWrite | ctrlCmd | 0x15 // 6.16
 )
 

@@ -21,6 +21,9 @@ func NewTag() uint64 {
 	return uint64(nodeMark())<<32 | uint64(binary.NativeEndian.Uint32(b[:])) | 1
 }
 
+// HasNodeMark reports whether a daemon of this node has made the device with that tag.
+func HasNodeMark(tag uint64) bool { return uint32(tag>>32) == nodeMark() }
+
 // nodeMark tells the block devices of this node's daemons from those of other ublk servers, also when
 // the run directory is lost. A network namespace has one daemon at a time, so the mark is made from
 // the namespace.
@@ -44,7 +47,7 @@ func MarkedDevices(ctx context.Context) ([]string, error) {
 	var paths []string
 	for _, id := range ids {
 		info, err := c.Info(ctx, id) // It fails for a device that has gone since.
-		if err == nil && uint32(info.SrvFlags>>32) == nodeMark() && info.State != uapi.DevDead {
+		if err == nil && HasNodeMark(info.SrvFlags) && info.State != uapi.DevDead {
 			paths = append(paths, ublk.BlockPath(id))
 		}
 	}
