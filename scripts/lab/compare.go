@@ -20,7 +20,7 @@ func SameData(t TB, a, b *Disk, n int64) {
 	defer fb.Close()
 	at, err := int64(0), errors.Join(errA, errB)
 	if err == nil {
-		at, err = firstDifference(fa, fb, n)
+		at, err = FirstDifference(fa, fb, n)
 	}
 	if err != nil {
 		t.Fatalf("lab: compare %s with %s: %v", a.Path, b.Path, err)
@@ -46,10 +46,10 @@ func (d *Disk) Store() (*os.File, error) {
 	return f, unix.IoctlSetInt(int(f.Fd()), unix.BLKFLSBUF, 0)
 }
 
-// firstDifference returns the offset of the first byte in which a and b differ among
+// FirstDifference returns the offset of the first byte in which a and b differ among
 // their first n, -1 if there is none. Both have to be n bytes long. What is a hole in
 // both is not read.
-func firstDifference(a, b io.ReaderAt, n int64) (int64, error) {
+func FirstDifference(a, b io.ReaderAt, n int64) (int64, error) {
 	bufA, bufB := make([]byte, 1<<20), make([]byte, 1<<20)
 	for at := int64(0); at < n; {
 		if at = min(nextData(a, at, n), nextData(b, at, n)); at == n {

@@ -33,7 +33,7 @@ func TestFirstDifference(t *testing.T) {
 		{"abc", "ab", 3, 0, true},
 		{"", "", 0, -1, false},
 	} {
-		got, err := firstDifference(strings.NewReader(c.a), strings.NewReader(c.b), c.n)
+		got, err := FirstDifference(strings.NewReader(c.a), strings.NewReader(c.b), c.n)
 		if (err != nil) != c.bad || got != c.want {
 			t.Errorf("%.3q %.3q: %d, %v; want %d", c.a, c.b, got, err, c.want)
 		}
@@ -68,14 +68,14 @@ func TestFirstDifference_Holes(t *testing.T) {
 		{sparse(0, ""), sparse(2<<20, "\x00"), -1},
 		{sparse(0, ""), sparse(0, ""), -1},
 	} {
-		if got, err := firstDifference(c.a, c.b, size); err != nil || got != c.want {
+		if got, err := FirstDifference(c.a, c.b, size); err != nil || got != c.want {
 			t.Errorf("%d, %v; want %d", got, err, c.want)
 		}
 	}
-	if _, err := firstDifference(sparse(0, "x"), sparse(0, "x"), size+1); err == nil {
+	if _, err := FirstDifference(sparse(0, "x"), sparse(0, "x"), size+1); err == nil {
 		t.Error("nothing said of files that are too short")
 	}
-	if _, err := firstDifference(sparse(0, ""), sparse(0, ""), size+1); err == nil {
+	if _, err := FirstDifference(sparse(0, ""), sparse(0, ""), size+1); err == nil {
 		t.Error("nothing said of holes that are too short")
 	}
 }

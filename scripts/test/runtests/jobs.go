@@ -220,6 +220,16 @@ var jobs = []job{
 		variables: []variable{{"SOURCE", ""}},
 		commands:  []string{"make build", deps + " clitest jq", "scripts/test/utils-tests $SOURCE"},
 	},
+	{
+		name: "xfstests", about: "our list of xfstests, or TESTS, from the built tree SOURCE; a test that loops does so for SOAK; " + inPieces,
+		variables: []variable{{"SOURCE", ""}, {"FS", "xfs ext4 btrfs"}, {"TESTS", ""}, {"SOAK", "0"}, {"TIME", "0"}, {"RESUME", ""}, kernel},
+		commands:  []string{deps + " acl attr bc file gawk psmisc quota", suite + "xfstests -fs $FS -soak $SOAK"},
+	},
+	{
+		name: "blktests", about: "our list of blktests, or TESTS, from the built tree SOURCE; " + inPieces,
+		variables: []variable{{"SOURCE", ""}, {"TESTS", ""}, {"TIME", "0"}, {"RESUME", ""}, kernel},
+		commands:  []string{deps + " gawk", suite + "blktests"},
+	},
 }
 
 // The parts that several jobs have in common.
@@ -231,6 +241,8 @@ const (
 	longGuestTest  = guestTest + "-cpus 2 -timeout 3h "
 	kubernetesTest = "go test -count=1 -v -timeout 2h -tags ecosystem ./scripts/test/native/kubernetes "
 	kubeletDeps    = deps + " containerd containernetworking-plugins curl qemu-utils"
+	suite          = "go run ./scripts/test/suites -tree $SOURCE -tests $TESTS -for $TIME $RESUME?-resume -suite "
+	inPieces       = "after TIME no test begins, and RESUME=1 leaves out those that have passed"
 	imageOfChart   = "make image ARCHES=amd64 VERSION=0.5"
 	chartTest      = kubernetesTest + "-run ^TestChart$"
 	blockstorTest  = "env BLOCKSTOR=$BLOCKSTOR " + kubernetesTest + "-run ^TestBlockstor$"

@@ -1,0 +1,79 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/urbd/urbd/scripts/lab"
+)
+
+// outcome is how a test has ended.
+type outcome string
+
+const (
+	passed outcome = "passed"
+	failed outcome = "FAILED"
+	notRun outcome = "not run" // The suite has declined to run the test here.
+)
+
+// outcomeOfXfstests reads what "check" has printed for one test. Its exit code is 0 also for a test that it did not run.
+func outcomeOfXfstests(test, output string, status int) outcome {
+	lines := strings.Split(output, "\n")
+	switch {
+	case status != 0 || !slices.Contains(lines, "Ran: "+test):
+		return failed
+	case slices.Contains(lines, "Not run: "+test):
+		return notRun
+	}
+	return passed
+}
+
+var blktestsVerdict = regexp.MustCompile(`(?m)^status\t(.*)$`)
+
+// outcomeOfBlktests reads the file in which blktests has stored the result of a test.
+func outcomeOfBlktests(result string, status int) outcome {
+	verdict := blktestsVerdict.FindStringSubmatch(result)
+	switch {
+	case status != 0 || verdict == nil:
+		return failed
+	case verdict[1] == "pass":
+		return passed
+	case verdict[1] == "not run":
+		return notRun
+	}
+	return failed
+}
+
+var lostState = regexp.MustCompile(`(?m)^.*(connection state|disk state).*$`)
+
+// troubleInLog returns the first line by which a daemon tells of a changed connection or disk, or of a wrong checksum.
+// A resync or a mend would hide such a fault from the other judges.
+func troubleInLog(log string) string {
+	if alarms := lab.Mismatches(log); len(alarms) > 0 {
+		return alarms[0].Line
+	}
+	return lostState.FindString(log)
+}
+
+// compareDisks returns an error unless the first size bytes of two files are equal.
+func compareDisks(a, b string, size int64) error {
+	if size <= 0 {
+		return fmt.Errorf("the volume on %s has no size", a)
+	}
+	first, errFirst := os.Open(a)
+	second, errSecond := os.Open(b)
+	defer first.Close()
+	defer second.Close()
+	if err := errors.Join(errFirst, errSecond); err != nil {
+		return err
+	}
+	at, err := lab.FirstDifference(first, second, size)
+	if err == nil && at >= 0 {
+		err = fmt.Errorf("%s and %s differ at byte %d", a, b, at)
+	}
+	return err
+}
