@@ -3,13 +3,13 @@ package main
 import (
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/urbd/urbd/internal/cli/build"
 	"github.com/urbd/urbd/internal/cli/refusal"
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/pattern"
 	"github.com/urbd/urbd/internal/stored"
 	"github.com/urbd/urbd/replication/md"
@@ -275,7 +275,7 @@ func (c *call) inUse() bool {
 	return err == nil
 }
 
-func (c *call) minorFile() string { return filepath.Join(c.runDir, "minors", strconv.Itoa(c.minor)) }
+func (c *call) minorFile() string { return kept.Minor.Path(c.runDir, c.minor) }
 
 // adviseDown says how to free a minor that is in use. The daemon's file for the minor holds
 // the name of the resource, unless an earlier release wrote the file.

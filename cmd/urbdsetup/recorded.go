@@ -12,6 +12,7 @@ import (
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/netlink"
 	"github.com/urbd/urbd/internal/folders"
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/proc/procfs"
 	"github.com/urbd/urbd/internal/stored"
 )
@@ -34,7 +35,7 @@ func checkNotRecorded(c *call) error {
 	if runDir == "none" {
 		return nil
 	}
-	dir := filepath.Join(runDir, "res")
+	dir := kept.Journal.Folder(runDir)
 	files, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err

@@ -13,6 +13,7 @@ import (
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/node/bind"
 	"github.com/urbd/urbd/internal/health/logbook"
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/ondisk/knowndisks"
 	"github.com/urbd/urbd/internal/stored"
 	"github.com/urbd/urbd/replication"
@@ -30,10 +31,18 @@ func (n *Node) Attach(ctx context.Context, minor uint32, c control.DiskConf) con
 	return n.changeVolume(ctx, minor, func(r *resource, v *volume) control.Result {
 		r.closeDetachedBacking(ctx, v)
 		leftBehind := r.barComeback(v, false)
-		res := r.attach(v, &c)
-		if isBusy(res) && r.awaitHungBackings(ctx, v) {
-			res = r.attach(v, &c)
+		o := r.findDisk(v, &c)
+		if o.err != nil && isBusy(openFailed(o.err)) && r.awaitHungBackings(ctx, v) {
+			o = r.findDisk(v, &c)
 		}
+		switch isRenewed, err := r.sortOutFiles(ctx, v, o); {
+		case err != nil:
+			r.restoreComeback(v, leftBehind)
+			return control.Fail(genl.ErrInvalidRequest, "%v", err)
+		case isRenewed:
+			return n.Attach(ctx, minor, c)
+		}
+		res := r.attachOpened(r.life, v, o)
 		if isBusy(res) {
 			n.noteMountedDisks()
 		}
@@ -51,10 +60,14 @@ func (n *Node) Attach(ctx context.Context, minor uint32, c control.DiskConf) con
 
 // attach opens a backing device and hands it to the core.
 func (r *resource) attach(v *volume, c *control.DiskConf) control.Result {
+	return r.attachOpened(r.life, v, r.findDisk(v, c))
+}
+
+// findDisk is openDisk for a device that may have grown since its last attach.
+func (r *resource) findDisk(v *volume, c *control.DiskConf) *openedDisk {
 	p := r.placeOf(c)
 	p.Find = func(at mdfile.Place, why error) (*mdfile.File, error) { return r.findMeta(v, c, at, why) }
-	o := r.openDisk(v, c, p)
-	return r.attachOpened(r.life, v, o)
+	return r.openDisk(v, c, p)
 }
 
 // placeOf returns where a disk and its meta data are.
@@ -143,10 +156,14 @@ func (r *resource) attachOpened(ctx context.Context, v *volume, o *openedDisk) c
 	r.setClient(v, false)
 	r.noteSize(v, b)
 	r.rememberDisk(v, admission)
+	r.writeMinorFile(v)
+	return res
+}
+
+func (r *resource) writeMinorFile(v *volume) {
 	if err := (stored.Kind{IsVolatile: true}).WriteBytes(r.n.minorFile(v.minor), []byte(r.name())); err != nil {
 		r.log.Warn().Err(err).Msg("urbdmeta can't see that the minor is in use")
 	}
-	return res
 }
 
 func (r *resource) setAttaching(v *volume, path string) {
@@ -426,7 +443,7 @@ func (r *resource) closeBackings(wasStopped bool) {
 
 // minorFile returns the file that tells urbdmeta that a minor has its disk open. The file holds the name
 // of the resource.
-func (n *Node) minorFile(minor uint32) string { return n.runPath("minors", utoa(minor)) }
+func (n *Node) minorFile(minor uint32) string { return kept.Minor.Path(n.cfg.RunDir, minor) }
 
 // needsLastCopy reports whether a detach would take the only copy of a volume's data from a Primary that
 // may be using them. The core allows that detach for a volume that the peers have removed, so that the

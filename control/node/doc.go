@@ -37,7 +37,7 @@
 //	roles               role.go, autopromote.go, autodemote.go, forceddemotion.go, refusedio.go,
 //	                    blindformat.go, rolenotes.go
 //	peers               connection.go, dial.go, peerretry.go, namespaces.go, tls.go, tlskeys.go
-//	restart, upgrade    journal.go, rename.go, handover.go, recover.go, resume.go, readiness.go
+//	restart, upgrade    journal.go, rename.go, formername.go, handover.go, recover.go, resume.go, readiness.go
 //	status and events   snapshot.go, find.go, facts.go, latency.go, trouble.go, transitions.go,
 //	                    events.go, heldevents.go, publisher.go
 //	checks of the data  badsectors.go, scrubs.go, learning.go, restores.go, notes.go, verifies.go

@@ -14,6 +14,7 @@ import (
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/node/bind"
 	"github.com/urbd/urbd/internal/health/logbook"
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/engine"
 )
@@ -100,7 +101,7 @@ func (r *resource) startEngine() error {
 // after the other until the resource is given up.
 const notedVolumes = 64
 
-func (r *resource) notebookFile() string { return r.n.runPath("notes", r.name()) }
+func (r *resource) notebookFile() string { return kept.Notebook.Path(r.n.cfg.RunDir, r.name()) }
 
 // closeAfterEngine closes the backing devices and the notebook of an engine that has ended.
 func (r *resource) closeAfterEngine(wasStopped bool) error {

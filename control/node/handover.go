@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
 )
@@ -23,7 +24,7 @@ const restPatience = 2 * time.Second
 // Prepare opens the ublk driver if an earlier daemon has left block devices. During an upgrade the new
 // daemon calls it while the old one still serves them, which shortens the pause.
 func (n *Node) Prepare(ctx context.Context) error {
-	files, err := filepath.Glob(n.runPath("dev", "ublkb*"))
+	files, err := filepath.Glob(kept.Udev.Path(n.cfg.RunDir, "*"))
 	if err != nil || len(files) == 0 {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/node/internal/journal"
 	"github.com/urbd/urbd/internal/health/logbook"
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/proc/procfs"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
@@ -90,7 +91,7 @@ func recordedRole(k *journal.Record) role {
 	return secondary
 }
 
-func (r *resource) journalFile() string { return r.n.runPath("res", r.name()+".json") }
+func (r *resource) journalFile() string { return kept.Journal.Path(r.n.cfg.RunDir, r.name()) }
 
 // writeJournal writes the record of the resource.
 func (r *resource) writeJournal() error {

@@ -214,14 +214,3 @@ func (r *resource) rememberUse() {
 		}
 	}
 }
-
-// renameKnownDisks moves the notes of the resource's disks to its new name.
-func (r *resource) renameKnownDisks(from, to string) {
-	if r.n.knownDisks == nil {
-		return
-	}
-	if err := r.n.knownDisks.Rename(from, to); err != nil {
-		r.log.Warn().EmbedObject(logbook.Finding.About(logbook.StateFile)).Err(err).
-			Msg("the notes of the resource's disks have not followed it to its new name")
-	}
-}

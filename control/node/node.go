@@ -22,6 +22,7 @@ import (
 	"github.com/urbd/urbd/control/node/internal/netns"
 	"github.com/urbd/urbd/control/node/internal/syncorder"
 	"github.com/urbd/urbd/internal/health/logbook"
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/ondisk/knowndisks"
 	"github.com/urbd/urbd/internal/proc/umh"
 	"github.com/urbd/urbd/internal/scrub"
@@ -116,8 +117,8 @@ func New(cfg Config) (*Node, error) {
 	if cfg.Grace == 0 {
 		cfg.Grace = time.Second
 	}
-	for _, dir := range []string{"", "res", "dev", "minors", "notes"} {
-		if err := os.MkdirAll(filepath.Join(cfg.RunDir, dir), 0o755); err != nil {
+	for _, row := range []*kept.Row{kept.Journal, kept.Udev, kept.Minor, kept.Notebook} {
+		if err := os.MkdirAll(row.Folder(cfg.RunDir), 0o755); err != nil {
 			return nil, fmt.Errorf("run directory: %w", err)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/node/internal/journal"
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/replication"
 )
 
@@ -22,7 +23,7 @@ import (
 //
 // After RecoverTurn it rebuilds the resources that are left.
 func (n *Node) Recover(ctx context.Context) error {
-	records, err := journal.ReadAll(n.runPath("res"), func(name string) bool { return n.find(name) == nil })
+	records, err := journal.ReadAll(kept.Journal.Folder(n.cfg.RunDir), func(name string) bool { return n.find(name) == nil })
 	all := n.loadRecords(records)
 	if !n.takesTurns.Swap(false) { // Resources that run have files in use, and a planned end leaves no others.
 		n.sweepFiles(records)
@@ -36,6 +37,9 @@ func (n *Node) Recover(ctx context.Context) error {
 // loadRecords adds resources without an engine.
 func (n *Node) loadRecords(records []journal.Record) (all []*resource) {
 	for _, k := range records {
+		if err := n.roots().Settle(k.Name); err != nil { // Its block devices wait, so the resource goes on.
+			n.cfg.Log.Error().Str("resource", k.Name).Err(err).Msg("some files of the resource still have another name: take it down and up")
+		}
 		r := n.newResource(k.Name)
 		r.load(k)
 		r.noCrashSuspected = !n.cfg.Crashed
@@ -68,23 +72,23 @@ func (n *Node) rebuildAll(ctx context.Context, all []*resource) error {
 func (n *Node) sweepFiles(records []journal.Record) {
 	keep := map[string]bool{}
 	for _, k := range records {
-		keep[n.runPath("notes", k.Name)] = true
-		keep[journal.Spare(n.runPath("res", k.Name+".json"))] = true
+		keep[kept.Notebook.Path(n.cfg.RunDir, k.Name)] = true
+		keep[journal.Spare(kept.Journal.Path(n.cfg.RunDir, k.Name))] = true
 		for _, v := range k.Volumes {
 			if v.Tag != 0 {
-				keep[n.runPath("dev", fmt.Sprintf("ublkb%d", v.Minor))] = true
+				keep[kept.Udev.Path(n.cfg.RunDir, v.Minor)] = true
 			}
 		}
 	}
-	for _, dir := range []string{"dev", "minors", "notes"} {
-		files, _ := filepath.Glob(n.runPath(dir, "*")) // Glob fails only for a malformed pattern.
+	for _, row := range []*kept.Row{kept.Udev, kept.Minor, kept.Notebook} {
+		files, _ := filepath.Glob(filepath.Join(row.Folder(n.cfg.RunDir), "*")) // Glob fails only for a malformed pattern.
 		for _, f := range files {
 			if !keep[f] {
 				_ = os.Remove(f)
 			}
 		}
 	}
-	journal.RemoveDrafts(n.runPath("res"))
+	journal.RemoveDrafts(kept.Journal.Folder(n.cfg.RunDir))
 }
 
 func (r *resource) rebuildInTurn(ctx context.Context) error {

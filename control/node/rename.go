@@ -9,6 +9,7 @@ import (
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/node/internal/frontend"
 	"github.com/urbd/urbd/control/node/internal/journal"
+	"github.com/urbd/urbd/internal/kept"
 )
 
 // RenameResource implements control.Backend. I/O goes on, because neither peers nor meta data know the
@@ -21,45 +22,71 @@ func (n *Node) RenameResource(ctx context.Context, name, to string) control.Resu
 		r.publish()
 		r.log.Info().Str("from", name).Msg("renamed")
 		for _, v := range r.volumeList() {
+			if n.hasDisk(r.knownAs(v)) {
+				r.writeMinorFile(v)
+			}
 			if err := r.renameDevice(ctx, v); err != nil {
 				r.log.Warn().Err(err).Uint32("volume", v.number).Msg("links to the device may have the old name")
 			}
 		}
-		return r.commitChange()
+		res := r.commitChange()
+		res.Info = n.roots().StepsAfterRename(name, to)
+		return res
 	})
 }
 
-// rename changes the name of the resource and of its files. The rename of the record's file is the
-// step that decides. So whenever the daemon dies, the next one finds the resource under exactly one
-// name, together with the notes of its requests.
+// roots says where the node keeps its files.
+func (n *Node) roots() kept.Roots {
+	roots := kept.Usual()
+	roots[kept.VarLib], roots[kept.Run] = n.cfg.VarLib, n.cfg.RunDir
+	return roots
+}
+
+// rereadKnownDisks is called after notes of disks may have been moved.
+func (n *Node) rereadKnownDisks() {
+	if n.knownDisks != nil {
+		n.knownDisks.Reread()
+	}
+}
+
+// rename changes the name of the resource and of its files. Votes have locks of their own, because no vote may wait for
+// the write of another file.
 func (r *resource) rename(to string) error {
+	if err := r.n.roots().CheckRename(r.name(), to); err != nil {
+		return err
+	}
+	defer r.n.rereadKnownDisks()
+	r.voteMu.Lock()
+	defer r.voteMu.Unlock()
+	r.sightingsMu.Lock()
+	defer r.sightingsMu.Unlock()
+	return r.home.Rename(to, func(takeName func()) error { return r.renameJournal(to, takeName) })
+}
+
+// renameJournal is the step that decides. Whenever the daemon dies, the next one finds the resource under exactly one
+// name, together with the notes of its requests, and gathers the other files under that name.
+func (r *resource) renameJournal(to string, takeName func()) error {
 	r.journalMu.Lock()
 	defer r.journalMu.Unlock()
 	n, k := r.n, r.record()
 	k.Becomes = to
-	oldNotes, notes := r.notebookFile(), n.runPath("notes", to)
+	oldNotes, notes := r.notebookFile(), kept.Notebook.Path(n.cfg.RunDir, to)
 	if err := os.Link(oldNotes, notes); err != nil {
 		return err
 	}
 	err := journal.Write(r.journalFile(), k)
 	if err == nil {
-		err = journal.Rename(r.journalFile(), n.runPath("res", to+".json"))
+		err = journal.Rename(r.journalFile(), kept.Journal.Path(n.cfg.RunDir, to))
 	}
 	if err != nil {
 		return errors.Join(err, os.Remove(notes))
 	}
 	_ = os.Remove(oldNotes) // If this fails, the next daemon removes the file.
-	r.renameKnownDisks(k.Name, to)
-	r.voteMu.Lock()
-	defer r.voteMu.Unlock()
-	r.sightingsMu.Lock()
-	defer r.sightingsMu.Unlock()
-	r.renameVotes(k.Name, to)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	delete(n.resources, k.Name)
 	n.resources[to] = r
-	r.currentName.Store(to)
+	takeName()
 	return nil
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/node/internal/frontend"
 	"github.com/urbd/urbd/internal/backup/unfinished"
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/scrub"
 	"github.com/urbd/urbd/internal/scrub/rescued"
 	"github.com/urbd/urbd/internal/view/views"
@@ -31,9 +32,9 @@ const maxNodes = 32
 type resource struct {
 	followersMu sync.Mutex // It is held from the instant of a view until the followers have its changes.
 
-	n           *Node
-	log         zerolog.Logger
-	currentName atomic.Value // It holds a string; see name.
+	n    *Node
+	log  zerolog.Logger
+	home *kept.Home // It has the name.
 
 	peerNames [maxNodes]atomic.Pointer[string] // It is indexed by node-id; see notePeerName.
 
@@ -143,7 +144,7 @@ type connection struct {
 
 func (n *Node) newResource(name string) *resource {
 	r := &resource{n: n, turn: make(chan struct{}, 1), peerRetries: peerRetries{pause: refusedPause}, mends: newMends()}
-	r.currentName.Store(name)
+	r.home = kept.NewHome(n.roots(), name)
 	r.leaveOnce = sync.OnceValue(r.leaveToNextDaemon)
 	r.log = n.cfg.Log.Hook(zerolog.HookFunc(r.logName))
 	r.reconcileDue, r.accessChanged = make(chan struct{}, 1), make(chan struct{})
@@ -152,7 +153,7 @@ func (n *Node) newResource(name string) *resource {
 	r.loadVerifies()
 	r.scrubs = scrub.NewKeeper(scrubbedResource{r}, n.learningTurn, r.log)
 	r.spawn(func() { r.scrubs.Run(r.life) })
-	r.rescued = rescued.NewSaver(r.life, r.rescuedDir, r.log)
+	r.rescued = rescued.NewSaver(r.life, r.home, r.log)
 	r.startRestoreKeeper()
 	r.spawn(r.reconcileLoop)
 	return r
@@ -160,8 +161,7 @@ func (n *Node) newResource(name string) *resource {
 
 // name returns the present name of the resource. Only a goroutine that has the turn changes it.
 func (r *resource) name() string {
-	name, _ := r.currentName.Load().(string)
-	return name
+	return r.home.Name()
 }
 
 // logName is the zerolog hook that adds the resource's name to each line of the log.
@@ -292,6 +292,9 @@ func (n *Node) NewResource(_ context.Context, name string, o control.ResourceOpt
 	if res := checkOpts(&o); !res.Succeeded() {
 		return res
 	}
+	if err := n.roots().Settle(name); err != nil {
+		return control.Fail(genl.ErrInvalidRequest, "%v. Make %s writable", err, n.cfg.VarLib)
+	}
 	r := n.newResource(name)
 	r.opts = o
 	if err := r.startEngine(); err != nil {
@@ -313,18 +316,23 @@ func (n *Node) NewResource(_ context.Context, name string, o control.ResourceOpt
 // DelResource implements control.Backend.
 func (n *Node) DelResource(ctx context.Context, name string) control.Result {
 	return n.change(ctx, name, func(r *resource) control.Result {
-		if err := r.stop(); err != nil {
-			r.log.Warn().Err(err).Msg("engine ended with an error")
-		}
-		r.publishEnd()
-		n.mu.Lock()
-		delete(n.resources, name)
-		n.mu.Unlock()
-		r.removeRecord()
-		n.connector.KeepFor(r, nil)
-		n.publisher.kick()
+		r.remove()
 		return control.OK()
 	})
+}
+
+// remove ends a resource that has no disk and no connection in use. The caller has the turn.
+func (r *resource) remove() {
+	if err := r.stop(); err != nil {
+		r.log.Warn().Err(err).Msg("engine ended with an error")
+	}
+	r.publishEnd()
+	r.n.mu.Lock()
+	delete(r.n.resources, r.name())
+	r.n.mu.Unlock()
+	r.removeRecord()
+	r.n.connector.KeepFor(r, nil)
+	r.n.publisher.kick()
 }
 
 // ResourceOpts implements control.Backend.

@@ -39,7 +39,7 @@ func (n *Node) AdmitRestorer(name string, admits bool) control.Result {
 }
 
 func (r *resource) startRestoreKeeper() {
-	r.restores = unfinished.NewKeeper(restoredResource{r}, r.n.cfg.VarLib, r.name(), r.log)
+	r.restores = unfinished.NewKeeper(restoredResource{r}, r.home, r.log)
 	go r.restores.Run(r.life)
 	r.spawn(func() {
 		<-r.life.Done()

@@ -14,7 +14,6 @@ import (
 	"github.com/urbd/urbd/internal/jsonform"
 	"github.com/urbd/urbd/internal/scrub"
 	"github.com/urbd/urbd/internal/scrub/mend"
-	"github.com/urbd/urbd/internal/scrub/rescued"
 	"github.com/urbd/urbd/internal/scrub/scrubbed"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/engine"
@@ -78,8 +77,6 @@ func (r *resource) noteForScrubs(t replication.Transition) {
 	}
 }
 
-func (r *resource) rescuedDir() string { return rescued.Dir(scrubbed.Dir(r.n.cfg.VarLib, r.name())) }
-
 // saveOverwritten saves the blocks that the resync after a crash is about to change.
 func (r *resource) saveOverwritten(self uint8, vol uint16, changes []engine.Overwritten) {
 	if !r.n.keepsVotes() {
@@ -127,10 +124,7 @@ func (x scrubbedResource) View() scrub.View {
 	r := x.r
 	s := r.status()
 	host, _ := os.Hostname() // Without a name, messages give the node-id.
-	v := scrub.View{Self: s.NodeID, Names: map[uint8]string{s.NodeID: host}, Primaries: bit(s.Role == state.Primary) << s.NodeID}
-	if r.n.keepsVotes() {
-		v.Dir = scrubbed.Dir(r.n.cfg.VarLib, r.name())
-	}
+	v := scrub.View{Home: r.home, Self: s.NodeID, Names: map[uint8]string{s.NodeID: host}, Primaries: bit(s.Role == state.Primary) << s.NodeID}
 	for _, c := range s.Conns {
 		if c.State == state.Connected {
 			v.Connected |= 1 << c.Peer

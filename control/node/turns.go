@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/urbd/urbd/control/node/internal/journal"
+	"github.com/urbd/urbd/internal/kept"
 )
 
 // This file lets two daemons share a node during an upgrade. The old one leaves a few resources at a time, and the new one
@@ -88,7 +89,7 @@ func (n *Node) LeaveTurn(names []string) error {
 // RecoverTurn is Recover for the resources that the previous daemon has left by LeaveTurn. It touches nothing of the others.
 func (n *Node) RecoverTurn(ctx context.Context, names []string) error {
 	n.takesTurns.Store(true)
-	records, err := journal.ReadAll(n.runPath("res"), func(name string) bool { return slices.Contains(names, name) })
+	records, err := journal.ReadAll(kept.Journal.Folder(n.cfg.RunDir), func(name string) bool { return slices.Contains(names, name) })
 	all := n.loadRecords(records)
 	if slices.ContainsFunc(all, func(r *resource) bool { return len(r.deviceIDs()) > 0 }) {
 		_, _ = n.ensureDriver(ctx) // Each resource reports it if that fails.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/ublk/uapi"
 )
 
@@ -22,7 +23,7 @@ func plannedNode(count int) *Node {
 		for range 2 { // Its peers share that port.
 			r.conns = append(r.conns, &connection{wanted: true, paths: []control.Path{{MyAddr: genl.Addr{AddrPort: at}}}})
 		}
-		r.currentName.Store(fmt.Sprintf("r%04d", i))
+		r.home = kept.NewHome(kept.Roots{}, fmt.Sprintf("r%04d", i))
 		n.resources[r.name()] = r
 	}
 	return n

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/urbd/urbd/internal/atomicfile"
+	"github.com/urbd/urbd/internal/kept"
 )
 
 // writeUdevFile writes the file from which the udev rules learn the names of a device, and whether udev
@@ -56,5 +57,5 @@ func (r *resource) announceDevices(ctx context.Context, again bool) {
 }
 
 func (r *resource) udevFile(v *volume) string {
-	return r.n.runPath("dev", fmt.Sprintf("ublkb%d", v.minor))
+	return kept.Udev.Path(r.n.cfg.RunDir, v.minor)
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/ondisk/verifies"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
@@ -22,7 +23,6 @@ type unfinishedVerifies struct {
 	// fileMu is held while the file is read or written. Its file system may hang, so only goroutines that
 	// nobody waits for take it.
 	fileMu sync.Mutex
-	file   string // Where the notes were last, which is not their place after a rename.
 }
 
 // loadVerifies takes the verifies that an earlier life of the resource has left as cut short.
@@ -32,10 +32,13 @@ func (r *resource) loadVerifies() {
 	}
 	u := &r.verifies
 	u.fileMu.Lock()
-	u.file = verifies.File(r.n.cfg.VarLib, r.name())
 	go func() {
 		defer u.fileMu.Unlock()
-		left, err := verifies.Load(u.file)
+		var left []verifies.Verify
+		err := r.home.Use(kept.Verifies, func(file string) (err error) {
+			left, err = verifies.Load(file)
+			return err
+		})
 		if err != nil {
 			r.log.Warn().Err(err).Msg("it is not known whether a verify was cut short")
 		}
@@ -88,12 +91,7 @@ func (r *resource) storeVerifies() {
 	u.mu.Lock()
 	all := slices.Concat(u.running, u.cutShort)
 	u.mu.Unlock()
-	file := verifies.File(r.n.cfg.VarLib, r.name())
-	err := verifies.Store(file, all)
-	if err == nil && file != u.file {
-		err, u.file = verifies.Store(u.file, nil), file
-	}
-	if err != nil {
+	if err := r.home.Use(kept.Verifies, func(file string) error { return verifies.Store(file, all) }); err != nil {
 		r.log.Warn().Err(err).Msg("after a reboot it will not be known whether a verify was cut short")
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/view/protocol"
 	"github.com/urbd/urbd/internal/view/views"
 	"github.com/urbd/urbd/replication"
@@ -168,7 +169,7 @@ func (r *resource) diskForReading(number int) (file *os.File, stamp uint64, err 
 
 // changesFile is where a daemon leaves the noted changes of a volume. Every release empties that folder before it
 // attaches a disk, so the file cannot outlive a write by a daemon that does not know it.
-func (n *Node) changesFile(minor uint32) string { return n.runPath("minors", utoa(minor)+".changes") }
+func (n *Node) changesFile(minor uint32) string { return kept.Changes.Path(n.cfg.RunDir, minor) }
 
 // bequeathChanges is called when the engine has ended as planned.
 func (r *resource) bequeathChanges() {

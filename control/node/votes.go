@@ -129,14 +129,3 @@ func (r *resource) awaitVoteStore() {
 	r.voteMu.Lock()
 	defer r.voteMu.Unlock()
 }
-
-// renameVotes moves the votes to the resource's new name. The caller holds r.voteMu and r.sightingsMu. Votes
-// that stay behind count as lost, which is safe.
-func (r *resource) renameVotes(from, to string) {
-	if !r.n.keepsVotes() {
-		return
-	}
-	if err := votes.Rename(r.n.cfg.VarLib, from, to); err != nil {
-		r.log.Warn().EmbedObject(logbook.Finding.About(logbook.StateFile)).Err(err).Msg("the votes of the resource have not followed it to its new name")
-	}
-}

@@ -45,3 +45,21 @@ func MakeDir(path string) error {
 	}
 	return SyncParents(filepath.Clean(path), missing)
 }
+
+// RemoveVolatile removes a file or an empty folder, if it is there.
+func RemoveVolatile(path string) error {
+	if err := os.Remove(path); !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// Remove is RemoveVolatile for a removal that has to outlast a power cut.
+func Remove(path string) error {
+	if err := os.Remove(path); errors.Is(err, os.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	return SyncParents(path, 1)
+}

@@ -51,7 +51,7 @@ type Options struct {
 
 	// No folder is begun where an earlier backup has had one, unless Anew is true.
 	FolderID string // If it is not empty, it is the ID that the folder had.
-	Memory   string // If it is not empty, this node notes the IDs of its folders there.
+	Memory   string // If it is not empty, this node notes the IDs of its folders below this root of package kept.
 	Anew     bool
 
 	Attachments map[string][]byte // These small files are stored with the state.
@@ -163,7 +163,7 @@ func (o *Options) run(ctx context.Context, w writer, known string, r *Result) er
 	}
 	r.FolderID = status.ID
 	o.remember(status.ID)
-	if newest := status.Newest; newest != nil && newest.Resource == o.Resource {
+	if newest := status.Newest; newest != nil && IsNameOf(o.Resource, newest.Resource) {
 		r.Newest, r.Name = newest.Time, newest.Name()
 	}
 	if err := w.Verify(ctx, o.progressOf(Checking)); err != nil {

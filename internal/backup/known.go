@@ -1,33 +1,25 @@
 package backup
 
 import (
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"slices"
 
-	"github.com/urbd/urbd/internal/stored"
+	"github.com/urbd/urbd/internal/folders"
+	"github.com/urbd/urbd/internal/kept"
 )
 
 // A sender remembers each folder that it has used, so that it can tell one that has vanished from one that is new.
 
-var knownKind = stored.Kind{Next: "Make sure that the folder of the backups is there, and add --anew once"}
-
-type knownFolder struct {
-	Resource string `json:"resource"`
-	Folder   string `json:"folder"`
-	ID       string `json:"id"`
-}
-
-// known returns the file that remembers the folder, and its content without the ID.
-func (o *Options) known() (path string, _ knownFolder) {
+// known returns the note of the folder, with an ID.
+func (o *Options) known(id string) kept.FolderNote {
 	place := Place{o.Place.Host, filepath.Clean(o.Place.Path)}
 	if whole, err := filepath.Abs(place.Path); err == nil && place.Host == "" {
 		place.Path = whole
 	}
-	sum := sha256.Sum256([]byte(o.Resource + "\x00" + place.String()))
-	return fmt.Sprintf("%s/%x.json", o.Memory, sum[:8]), knownFolder{Resource: o.Resource, Folder: place.String()}
+	return kept.FolderNote{Resource: o.Resource, Folder: place.String(), ID: id}
 }
 
 // expectedID returns the ID that the folder had, or "" if a new one may be begun.
@@ -38,11 +30,11 @@ func (o *Options) expectedID() (string, error) {
 	case o.FolderID != "" || o.Memory == "":
 		return o.FolderID, nil
 	}
-	path, k := o.known()
-	if err := knownKind.Read(path, &k); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return "", err
+	id, err := o.known("").StoredID(o.Memory)
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", nil
 	}
-	return k.ID, nil
+	return id, err
 }
 
 // remember does not fail, because a backup is worth more than this memory.
@@ -50,13 +42,12 @@ func (o *Options) remember(id string) {
 	if o.Memory == "" {
 		return
 	}
-	path, k := o.known()
-	k.ID = id
-	text, err := knownKind.Encode(k)
-	if err == nil && !knownKind.Has(path, text) {
-		err = knownKind.WriteBytes(path, text)
-	}
-	if err != nil && o.Stderr != nil {
+	if err := o.known(id).Write(o.Memory); err != nil && o.Stderr != nil {
 		fmt.Fprintf(o.Stderr, "This node cannot remember the folder, and would not miss it: %v\n", err)
 	}
+}
+
+// IsNameOf reports whether a name in a folder is that of a resource, or one that it has had on this node.
+func IsNameOf(resource, name string) bool {
+	return name == resource || slices.Contains(kept.FormerNames(folders.VarLib, resource), name)
 }

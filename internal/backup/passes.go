@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/folders"
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/view"
 )
 
@@ -62,7 +64,7 @@ func (o *Options) pass(ctx context.Context, w writer, v view.Source, step Step, 
 		return fmt.Errorf("%w: it has no quorum, so its data may be old. Run the backup on a node that has quorum", ErrNotFit)
 	}
 	q := folder.Request{Keep: o.Keep, Force: o.Force, AnyDate: o.AnyDate, Attachments: o.Attachments, IsSecondPass: step == CatchingUp,
-		Resource: o.Resource, Node: o.Node, Time: info.Time.UTC(), Mark: info.Mark}
+		Resource: o.Resource, Node: o.Node, Time: info.Time.UTC(), Mark: info.Mark, FormerNames: kept.FormerNames(folders.VarLib, o.Resource)}
 	s := &sender{w: w, from: v, progress: o.progressOf(step), result: r}
 	for _, volume := range v.Volumes() {
 		q.Volumes = append(q.Volumes, folder.Volume{Number: volume.Number(), Size: volume.Size(), Lineage: volume.Lineage()})

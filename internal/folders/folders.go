@@ -6,6 +6,10 @@ const (
 	Run = "/run/urbd"
 	// VarLib has what a node stores beside the meta data.
 	VarLib = "/var/lib/urbd"
+	// Etc has the files that urbdadm writes for a resource.
+	Etc = "/etc/urbd.d"
+	// Units has the administrator's own units of systemd.
+	Units = "/etc/systemd/system"
 	// DRBDVarLib is where DRBD's tools have noted the sizes of disks. urbd only reads there.
 	DRBDVarLib = "/var/lib/drbd"
 )

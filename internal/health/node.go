@@ -15,6 +15,8 @@ type NodeReport struct {
 	Problems  []string  `json:"problems"`
 	Commands  []Command `json:"commands"`
 	Resources []Report  `json:"resources"`
+	// Notes are about the node, and do not change its level.
+	Notes []string `json:"notes,omitempty"`
 	// Settings are those that other nodes must have too, by resource and name. They are there only if they were asked for.
 	Settings map[string]map[string]string `json:"settings,omitempty"`
 }

@@ -206,9 +206,11 @@ func (c *change) retire(p *participant) error {
 		}
 	}
 	for _, s := range []step{stepDown, stepRemove} {
-		if _, err := p.do(s, changeRequest{}); err != nil {
+		r, err := p.do(s, changeRequest{})
+		if err != nil {
 			return err
 		}
+		r.Left.showLeft(c.out, p.name)
 	}
 	return nil
 }

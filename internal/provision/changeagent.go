@@ -16,11 +16,10 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/netlink"
-	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/backup/farcopy"
 	"github.com/urbd/urbd/internal/backup/repeater"
 	"github.com/urbd/urbd/internal/folders"
-	"github.com/urbd/urbd/internal/ondisk/votes"
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/proc/systemd"
 	"github.com/urbd/urbd/internal/service"
 	"github.com/urbd/urbd/internal/service/servicefile"
@@ -53,7 +52,7 @@ func (a *agent) doChange(s step, q *changeRequest, r *changeReply) (err error) {
 	case stepEnrol:
 		err = a.enrol()
 	case stepUnvote:
-		err = a.removeVotes()
+		err = kept.Usual().Forget(a.job.Resource, nil)
 	case stepPrepare:
 		err = a.prepareDisk(q)
 	case stepPart:
@@ -61,7 +60,9 @@ func (a *agent) doChange(s step, q *changeRequest, r *changeReply) (err error) {
 	case stepWrite:
 		err = a.writeText(q.Text)
 	case stepAdjust:
-		err = a.adjust(q.SkipDisk)
+		if err = a.adjust(q.SkipDisk); err == nil {
+			err = a.forgetFormerVolumes()
+		}
 	case stepForget:
 		err = a.forgetFormerPeers()
 	case stepResize:
@@ -71,8 +72,11 @@ func (a *agent) doChange(s step, q *changeRequest, r *changeReply) (err error) {
 			err = a.takeDown()
 		}
 	case stepErase:
-		r.Notes, err = a.eraseDisks(q.Wipe)
+		if r.Notes, err = a.eraseDisks(q.Wipe); err == nil {
+			r.Left, err = a.eraseBlocks(q.Wipe)
+		}
 	case stepRemove:
+		r.Left = a.leftovers()
 		err = a.removeResource()
 	default:
 		err = fmt.Errorf("the step %q is unknown", s)
@@ -89,7 +93,7 @@ func (a *agent) inspect(q *changeRequest) (*inspection, error) {
 	a.survey = s
 	found := &inspection{survey: *s, Text: []byte(s.Existing), Named: q.Volume, HasService: servicefile.Exists(a.job.Resource),
 		HasBackup: farcopy.Look(a.job.Resource) != nil}
-	found.Existing = ""
+	found.Existing, found.Kept = "", a.leftovers()
 	if s, _ := servicefile.Read(a.job.Resource); s != nil { // The health of the node tells of a file that cannot be read.
 		found.ServiceMode = s.Mode
 	}
@@ -142,7 +146,7 @@ func (a *agent) state() (*control.Resource, error) {
 // takeLock also has this process outlive the terminal's signals, so that it ends between two steps, with its input.
 func (a *agent) takeLock() (err error) {
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGINT, syscall.SIGHUP)
-	if a.lock, err = os.OpenFile("/run/urbd-change."+a.job.Resource+".lock", os.O_RDONLY|os.O_CREATE, 0o600); err != nil {
+	if a.lock, err = os.OpenFile(kept.ChangeLock.Path(folders.Run, a.job.Resource), os.O_RDONLY|os.O_CREATE, 0o600); err != nil {
 		return err
 	}
 	for deadline := time.Now().Add(lockLimit); ; time.Sleep(50 * time.Millisecond) {
@@ -169,14 +173,6 @@ func (a *agent) enrol() error {
 		return nil
 	}
 	return systemd.Enable(context.Background(), "urbd.service", a.unit())
-}
-
-func (a *agent) removeVotes() error {
-	dir := votes.Dir(folders.VarLib, a.job.Resource)
-	if _, err := os.Stat(dir); errors.Is(err, os.ErrNotExist) {
-		return nil
-	}
-	return errors.Join(os.RemoveAll(dir), atomicfile.SyncDir(filepath.Dir(dir)))
 }
 
 // adjust enables no unit that is not enabled, because a cluster manager may be the one who starts the resource.

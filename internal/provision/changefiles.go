@@ -10,15 +10,8 @@ import (
 
 	"github.com/urbd/urbd/control/config"
 	"github.com/urbd/urbd/internal/atomicfile"
-	"github.com/urbd/urbd/internal/backup/unfinished"
-	"github.com/urbd/urbd/internal/folders"
-	"github.com/urbd/urbd/internal/ondisk/knowndisks"
-	"github.com/urbd/urbd/internal/ondisk/lasthandlers"
-	"github.com/urbd/urbd/internal/ondisk/lastknown"
-	"github.com/urbd/urbd/internal/ondisk/verifies"
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/provision/confedit"
-	"github.com/urbd/urbd/internal/scrub/rescued"
-	"github.com/urbd/urbd/internal/scrub/scrubbed"
 	"github.com/urbd/urbd/internal/textfile"
 )
 
@@ -88,16 +81,15 @@ func (a *agent) writeText(text []byte) error {
 // removeResource takes away what the node remembers of a resource that is down. The file goes last, because a later run
 // goes by it.
 func (a *agent) removeResource() error {
-	name := a.job.Resource
-	if err := errors.Join(a.removeVotes(), knowndisks.Open(folders.VarLib).Forget(name), verifies.Store(verifies.File(folders.VarLib, name), nil),
-		rescued.Forget(scrubbed.Dir(folders.VarLib, name)), scrubbed.ForgetRecord(folders.VarLib, name), unfinished.Forget(folders.VarLib, name)); err != nil {
-		return err
-	}
 	d, err := a.definition()
-	if err != nil || d == nil {
+	if err != nil {
 		return err
 	}
-	if err := removeNotes(name, d.host(a.survey.Name)); err != nil {
+	var minors []int
+	for _, v := range cmp.Or(d.host(a.survey.Name), &host{}).Volumes {
+		minors = append(minors, v.Minor)
+	}
+	if err := kept.Usual().Forget(a.job.Resource, minors); err != nil || d == nil {
 		return err
 	}
 	path := a.survey.File
@@ -119,21 +111,6 @@ func (a *agent) removeResource() error {
 		}
 	}
 	return atomicfile.Edit(path, []byte(rest))
-}
-
-// removeNotes removes the last sizes of a host's disks, and what handlers know of the configuration. h may be nil.
-func removeNotes(resource string, h *host) error {
-	paths := []string{filepath.Join(folders.Run, "drbd-resource-"+resource+".conf")}
-	for _, v := range cmp.Or(h, &host{}).Volumes {
-		paths = append(paths, lastknown.File(folders.VarLib, v.Minor), filepath.Join(folders.Run, fmt.Sprintf("drbd-minor-%d.conf", v.Minor)))
-	}
-	for _, path := range paths {
-		if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
-			return err
-		}
-	}
-	lasthandlers.Remove(folders.Run, resource) // A handler that still runs and writes it later finds the link gone.
-	return nil
 }
 
 // removeFile removes the resource's file, with what init has added to the main file for it. It leaves a file that the

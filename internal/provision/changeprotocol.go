@@ -16,7 +16,7 @@ const (
 	stepExamine step = "examine" // tells what a new disk holds
 	stepLock    step = "lock"    // waits for the end of an earlier run, and keeps later ones out
 	stepEnrol   step = "enrol"   // enables the units of a node that is about to get its file
-	stepUnvote  step = "unvote"  // removes votes that are left over from an earlier membership
+	stepUnvote  step = "unvote"  // removes votes and other files that are left over from an earlier membership
 	stepPrepare step = "prepare" // makes meta data on a new disk
 	stepPart    step = "part"    // ends the connection to the witness
 	stepWrite   step = "write"   // writes the file
@@ -24,8 +24,8 @@ const (
 	stepForget  step = "forget"  // forgets the nodes that have left the file
 	stepResize  step = "resize"  // grows the volume
 	stepDown    step = "down"    // takes the resource down, also for the next boot
-	stepErase   step = "erase"   // erases the meta data
-	stepRemove  step = "remove"  // removes the votes and the file
+	stepErase   step = "erase"   // erases the meta data, and wipes the saved blocks or sets them aside
+	stepRemove  step = "remove"  // removes what the node keeps about the resource, and its file
 )
 
 type changeRequest struct {
@@ -50,6 +50,7 @@ type changeReply struct {
 	Definition     *definition       // stepTry
 	Disk, MetaDisk *diskFacts        // stepExamine
 	Notes          []string          // They are for the administrator.
+	Left           *leftovers        `json:",omitempty"` // stepErase: the blocks that were set aside. stepRemove: all that stays.
 }
 
 // inspection is what a node has of a resource.
@@ -58,6 +59,7 @@ type inspection struct {
 	Text        []byte            // of survey.File
 	Definition  *definition       // It is nil if the configuration lacks the resource.
 	State       *control.Resource // It is nil if the resource is not up.
+	Kept        *leftovers        `json:",omitempty"` // It is nil if the node has 0.5, which neither tells of saved blocks nor wipes them.
 	HasService  bool
 	ServiceMode servicefile.Mode // It is empty without a service that can be read.
 	HasBackup   bool             // It repeats a backup of the resource.

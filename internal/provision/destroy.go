@@ -131,6 +131,7 @@ func (c *crew) showDestruction(w io.Writer, nodes []*participant, wipe bool) {
 				fmt.Fprintf(w, "  Erase the meta data of %s. Its data stay.\n", v)
 			}
 		}
+		p.Kept.showPlan(w, wipe)
 		fmt.Fprintf(w, "  Remove the votes, and the resource from %s.\n", p.File)
 	}
 }
@@ -157,9 +158,11 @@ func destroy(out io.Writer, nodes []*participant, wipe bool) error {
 		for _, note := range r.Notes {
 			fmt.Fprintf(out, "Warning: %s: %s\n", p.name, note)
 		}
-		if _, err := p.do(stepRemove, changeRequest{}); err != nil {
+		r.Left.showLeft(out, p.name)
+		if r, err = p.do(stepRemove, changeRequest{}); err != nil {
 			return err
 		}
+		r.Left.showLeft(out, p.name)
 		fmt.Fprintf(out, "%s is done.\n", p.name)
 	}
 	return nil

@@ -8,11 +8,13 @@ import (
 
 	"github.com/urbd/urbd/control/config"
 	"github.com/urbd/urbd/internal/atomicfile"
+	"github.com/urbd/urbd/internal/folders"
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/pattern"
 	"github.com/urbd/urbd/internal/textfile"
 )
 
-const resourceDir = "/etc/urbd.d"
+const resourceDir = folders.Etc
 
 // mainFile returns the configuration that urbdadm reads on this node, and whether it exists.
 // A new /etc/urbd.conf beside /etc/drbd.conf would hide the resources of the latter.
@@ -68,6 +70,11 @@ func (a *agent) writeConfig(text []byte) error {
 	s := a.survey
 	if _, err := a.loadDraft(text); err != nil {
 		return fmt.Errorf("the resource does not fit into this node's configuration: %w", err)
+	}
+	if s.Existing == "" { // The resource is new to this node.
+		if err := kept.Usual().Vacate(a.job.Resource); err != nil {
+			return err
+		}
 	}
 	if err := atomicfile.MakeDir(filepath.Dir(s.File)); err != nil {
 		return err

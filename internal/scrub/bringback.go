@@ -46,7 +46,7 @@ func (j *job) bringBack(ctx context.Context) error {
 	var both []byte
 	var err error
 	if o.Node == j.view.Self {
-		both, err = aside(ctx, func() ([]byte, error) { return readCopies(j.view.Dir, wanted) })
+		both, err = aside(ctx, func() ([]byte, error) { return readCopies(j.view.dir(), wanted) })
 	} else {
 		both, err = j.fetchCopies(ctx, o.Node, wanted)
 	}
@@ -118,7 +118,7 @@ func (k *Keeper) takeBlockNote(from uint8, n Note) {
 }
 
 func (k *Keeper) giveCopies(to uint8, wanted SavedBlock) {
-	both, err := readCopies(k.res.View().Dir, wanted)
+	both, err := readCopies(k.res.View().dir(), wanted)
 	k.isGiving.Store(false)
 	ctx, cancel := context.WithTimeout(context.Background(), piecePatience)
 	defer cancel()

@@ -16,6 +16,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/stored"
 	"github.com/urbd/urbd/internal/stored/storedtest"
 )
@@ -30,14 +31,14 @@ func (c *cluster) scrub(o control.ScrubOptions) *control.Scrub {
 }
 
 func TestDamagedRecordIsRefusedAndLogged(t *testing.T) {
-	dir, finished := t.TempDir(), &control.Scrub{ID: 1800000000, State: control.ScrubFinished}
-	path := filepath.Join(dir, recordFile)
+	home, finished := kept.NewHome(kept.Roots{kept.VarLib: t.TempDir()}, "r0"), &control.Scrub{ID: 1800000000, State: control.ScrubFinished}
+	path := home.Path(kept.ScrubRecord)
 	if err := recordKind.Write(path, fileRecord{recordVersion, map[uint32]uint64{0: 7}, control.Scrubs{Latest: finished, Complete: finished}}); err != nil {
 		t.Fatal(err)
 	}
 	storedtest.Damage(t, path, func() (fileRecord, error) {
 		var log bytes.Buffer
-		record := (&store{log: zerolog.New(&log), read: recordKind.ReadBytes}).load(dir)
+		record := (&store{log: zerolog.New(&log), read: recordKind.ReadBytes}).load(home)
 		if record.Scrubs == (control.Scrubs{}) && strings.Contains(log.String(), `"weight":"finding"`) {
 			return record, &stored.Error{Why: errors.New(log.String())}
 		}
@@ -63,7 +64,7 @@ func TestAbsurdRecordBlindsNoNode(t *testing.T) {
 				inCluster(t, mib, mib, func(t *testing.T, c *cluster) {
 					c.scrub(control.ScrubOptions{})
 					c.shutDown(1)
-					path, record := filepath.Join(c.dirs[1], recordFile), fileRecord{}
+					path, record := c.homes[1].Path(kept.ScrubRecord), fileRecord{}
 					if err := recordKind.Read(path, &record); err != nil {
 						t.Fatal(err)
 					}
@@ -105,7 +106,7 @@ func TestResultBehindAStrayScrubComesBack(t *testing.T) {
 			c.shutDown(i)
 		}
 		text := encode(fileRecord{recordVersion, map[uint32]uint64{0: 1}, control.Scrubs{Since: 1, Latest: latest, Complete: &stray}})
-		if err := os.WriteFile(filepath.Join(c.dirs[0], recordFile), text, 0o644); err != nil {
+		if err := os.WriteFile(c.homes[0].Path(kept.ScrubRecord), text, 0o644); err != nil {
 			t.Fatal(err)
 		}
 		c.boot(0)
@@ -136,7 +137,7 @@ func TestUndoMissesEachBlock(t *testing.T) {
 				inCluster(t, mib, mib, func(t *testing.T, c *cluster) {
 					c.change(func() { c.disks[1][0], c.disks[1][block], c.disks[1][5*block] = 1, 1, 1 })
 					id := c.scrub(repair).ID
-					files, _ := filepath.Glob(filepath.Join(c.dirs[0], fmt.Sprint(id, ".*"))) // The blocks, and then their count.
+					files, _ := filepath.Glob(filepath.Join(c.homes[0].Path(kept.Scrubs), fmt.Sprint(id, ".*"))) // The blocks, and then their count.
 					err := x.spoil(files[0])
 					if isEarlier {
 						c.change(func() { c.disks[1][9*block] = 1 })
@@ -148,7 +149,7 @@ func TestUndoMissesEachBlock(t *testing.T) {
 					}
 					c.scrub(repair)
 					c.begin(1, control.ScrubOptions{Undo: id})
-					if s := c.await(1, slotErrand, control.ScrubStopped); s.Repaired != x.back || !strings.Contains(s.Why, c.dirs[0]) {
+					if s := c.await(1, slotErrand, control.ScrubStopped); s.Repaired != x.back || !strings.Contains(s.Why, c.homes[0].Path(kept.Scrubs)) {
 						t.Errorf("%+v", s)
 					}
 				})

@@ -82,7 +82,7 @@ func withoutLostBlock(s control.Scrub, p control.ScrubPlace) *control.Scrub {
 // written since, and Differing those that had several losers.
 func (j *job) undo(ctx context.Context) error {
 	j.s.Repaired, j.s.Left, j.s.Differing, j.s.Done = 0, 0, 0, 0
-	saved, err := aside(ctx, func() (savedBlocks, error) { return indexSaved(j.view.Dir, j.begunAs.Options.Undo) })
+	saved, err := aside(ctx, func() (savedBlocks, error) { return indexSaved(j.view.dir(), j.begunAs.Options.Undo) })
 	if err != nil {
 		return err
 	}
@@ -138,14 +138,14 @@ func (j *job) checkAllSaved(saved savedBlocks) error {
 	self, id := j.view.name(j.view.Self), j.s.Options.Undo
 	if missing := j.s.Saved.Nodes &^ saved.nodes; j.s.Saved.ID == id && missing != 0 && missing != nodeSet(j.view.Self) {
 		return fmt.Errorf("%s has saved blocks that %s lacks. Make %[1]s Primary, or copy its files %[3]s/%[4]d.* into the same folder on %[2]s",
-			j.view.name(first(missing&^nodeSet(j.view.Self))), self, j.view.Dir, id)
+			j.view.name(first(missing&^nodeSet(j.view.Self))), self, j.view.dir(), id)
 	}
 	if len(saved.files) == 0 {
-		return fmt.Errorf("the Primary %s has no files %s/%d.*.blocks. --list-saved shows what a node has saved", self, j.view.Dir, id)
+		return fmt.Errorf("the Primary %s has no files %s/%d.*.blocks. --list-saved shows what a node has saved", self, j.view.dir(), id)
 	}
 	if saved.damage == nil && j.s.Saved.ID == id && saved.records < j.s.Saved.Blocks {
 		return fmt.Errorf("the repair has overwritten %d blocks, and the files %s/%d.*.blocks on %s have only %d. Put whole copies of all its files there, if you have them",
-			j.s.Saved.Blocks, j.view.Dir, id, self, saved.records)
+			j.s.Saved.Blocks, j.view.dir(), id, self, saved.records)
 	}
 	return saved.damage
 }

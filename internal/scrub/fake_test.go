@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"maps"
-	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -16,6 +15,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/internal/scrub/mend"
 	"github.com/urbd/urbd/replication/look"
@@ -36,7 +36,7 @@ type cluster struct {
 	readFile func(string) ([]byte, error) // The next boots read their records with it.
 
 	mu        sync.Mutex
-	dirs      [nodes]string
+	homes     [nodes]*kept.Home
 	bytes     uint64
 	rate      uint64
 	disks     [nodes]map[uint64]byte // By offset.
@@ -55,7 +55,7 @@ type cluster struct {
 func newCluster(t *testing.T, size, filled uint64) *cluster {
 	c := &cluster{t: t, bytes: size, primaries: 1}
 	for i := range c.disks {
-		c.disks[i], c.dirs[i] = map[uint64]byte{}, filepath.Join(t.TempDir(), "r0")
+		c.disks[i], c.homes[i] = map[uint64]byte{}, kept.NewHome(kept.Roots{kept.VarLib: t.TempDir()}, "r0")
 		for at := uint64(0); at < filled; at += block {
 			c.disks[i][at] = 7
 		}
@@ -155,7 +155,7 @@ func (m member) takeView() View {
 	if c.up&self == 0 {
 		peers = 0
 	}
-	return View{Dir: c.dirs[m.self], Self: m.self, Primaries: c.primaries & (peers | self), Connected: peers, Able: peers, KnowSpans: peers &^ c.oldNodes,
+	return View{Home: c.homes[m.self], Self: m.self, Primaries: c.primaries & (peers | self), Connected: peers, Able: peers, KnowSpans: peers &^ c.oldNodes,
 		Volumes: []Volume{{Bytes: c.bytes, Disks: 1<<nodes - 1, Good: peers | self, Stamp: uint64(m.self) + 1, Rate: c.rate, Sums: c.sums[m.self].Sums}}}
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/internal/scrub/mend"
 	"github.com/urbd/urbd/internal/scrub/scrubbed"
@@ -214,14 +215,15 @@ func (j *job) moveTo(p control.ScrubPlace) {
 
 // save puts a change on stable storage.
 func (j *job) save(ctx context.Context, volume uint32, c mend.Change) error {
-	if j.view.Dir == "" {
+	if !j.view.Home.Stores() {
 		return errors.New("the daemon has no folder for saved blocks")
 	}
 	if j.file.Path == "" {
-		j.file = scrubbed.NewFile(j.view.Dir, j.s.ID, j.view.Self)
+		j.file = scrubbed.NewFile(j.view.dir(), j.s.ID, j.view.Self)
 	}
-	file := j.file
-	if _, err := aside(ctx, func() (any, error) { return nil, file.Append(scrubbed.Block{Volume: volume, Change: c}) }); err != nil {
+	file, home := j.file, j.view.Home
+	save := func(dir string) error { return file.In(dir).Append(scrubbed.Block{Volume: volume, Change: c}) }
+	if _, err := aside(ctx, func() (any, error) { return nil, home.Use(kept.Scrubs, save) }); err != nil {
 		return err
 	}
 	j.appended++
@@ -242,8 +244,9 @@ func (j *job) noteCount(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), closePatience)
 	defer cancel()
-	file, count := j.file, j.appended
-	if _, err := aside(ctx, func() (any, error) { return nil, file.NoteCount(count) }); err != nil {
+	file, count, home := j.file, j.appended, j.view.Home
+	note := func(dir string) error { return file.In(dir).NoteCount(count) }
+	if _, err := aside(ctx, func() (any, error) { return nil, home.Use(kept.Scrubs, note) }); err != nil {
 		j.k.log.Info().Err(err).Msg("the number of the saved blocks is not noted beside them")
 	}
 }

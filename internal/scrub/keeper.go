@@ -11,6 +11,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/kept"
 )
 
 // This file keeps the record of one resource on one node, tells it to the peers, and starts and ends jobs.
@@ -33,10 +34,9 @@ type Keeper struct {
 	isGiving atomic.Bool // A saved block is being read for a peer.
 
 	// These belong to Run.
-	job       *job
-	storedAt  time.Time
-	storedDir string
-	storedAs  fileRecord
+	job      *job
+	storedAt time.Time
+	storedAs fileRecord
 
 	mu       sync.Mutex // It is held only for moments, because an engine's thread takes it.
 	view     View
@@ -144,8 +144,8 @@ func (k *Keeper) Run(ctx context.Context) {
 		case <-k.due:
 		}
 		view := k.res.View()
-		if view.Dir != "" {
-			load.Do(func() { go k.load(view.Dir) })
+		if view.Home.Stores() {
+			load.Do(func() { go k.load(view.Home) })
 		}
 		k.followData(view)
 		k.steer(ctx, &view)
@@ -155,8 +155,8 @@ func (k *Keeper) Run(ctx context.Context) {
 	}
 }
 
-func (k *Keeper) load(dir string) {
-	record := k.store.load(dir)
+func (k *Keeper) load(home *kept.Home) {
+	record := k.store.load(home)
 	k.mu.Lock()
 	k.shelved, k.isLoaded = fileRecord{Stamps: record.Stamps}, true
 	merge(&k.shelved.Scrubs, record.Scrubs)
@@ -192,18 +192,18 @@ func (k *Keeper) followData(view View) {
 // storeRecord writes the record if it has changed. Mere progress waits for storeEvery, unless isLast.
 func (k *Keeper) storeRecord(isLast bool) {
 	k.mu.Lock()
-	dir, record := k.view.Dir, fileRecord{Stamps: maps.Clone(k.stamps), Scrubs: k.known}
+	record := fileRecord{Stamps: maps.Clone(k.stamps), Scrubs: k.known}
 	// A file that has not been held against our disks yet must stay.
 	mayStore := k.isLoaded && record.Since != 0 && !k.shelved.isOf(k.stamps) && (len(k.stamps) > 0 || len(k.shelved.Stamps) == 0 || record.Latest != nil)
 	k.mu.Unlock()
 	old := k.storedAs
-	isSame := dir == k.storedDir && maps.Equal(old.Stamps, record.Stamps) && old.Since == record.Since && old.Complete == record.Complete && old.Errand == record.Errand
+	isSame := maps.Equal(old.Stamps, record.Stamps) && old.Since == record.Since && old.Complete == record.Complete && old.Errand == record.Errand
 	isProgress := isSameRun(old.Latest, record.Latest) && record.Latest.State == control.ScrubRunning && old.Latest.Saved == record.Latest.Saved
 	if !mayStore || isSame && (old.Latest == record.Latest || isProgress && !isLast && time.Since(k.storedAt) < storeEvery) {
 		return
 	}
-	k.storedAt, k.storedDir, k.storedAs = time.Now(), dir, record
-	k.store.put(dir, record)
+	k.storedAt, k.storedAs = time.Now(), record
+	k.store.put(record)
 }
 
 // tell sends each peer what it lacks.

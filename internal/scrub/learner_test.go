@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/scrub/scrubbed"
 	"github.com/urbd/urbd/replication/checksum"
 	"github.com/urbd/urbd/replication/look"
@@ -166,7 +167,7 @@ func TestRotIsMendedAndSavedApartFromARepair(t *testing.T) {
 		if c.await(0, slotErrand, control.ScrubFinished); c.at(0) != [nodes]byte{7, 7, 7} || c.at(5*mib) != [nodes]byte{2, 2, 2} {
 			t.Errorf("after the undo the disks have %v and %v", c.at(0), c.at(5*mib))
 		}
-		files, err := scrubbed.Files(c.dirs[0])
+		files, err := scrubbed.Files(c.homes[0].Path(kept.Scrubs))
 		i := slices.IndexFunc(files, scrubbed.File.HasRot)
 		if err != nil || len(files) != 2 || i < 0 {
 			t.Fatalf("%v, %v", files, err)

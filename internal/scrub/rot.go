@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/scrub/mend"
 	"github.com/urbd/urbd/internal/scrub/scrubbed"
 )
@@ -17,7 +18,6 @@ type mends struct {
 	asideTurn chan struct{} // It has an element while MendAside runs.
 	saveTurn  chan struct{} // Its holder owns the next three fields.
 	file      scrubbed.File
-	dir       string
 	last      scrubbed.Block // A scrub and MendAside often meet at one block, which is saved only once.
 
 	mu         sync.Mutex
@@ -119,7 +119,7 @@ func (k *Keeper) lastView() View {
 // saveRotten appends to the file of the day.
 func (k *Keeper) saveRotten(ctx context.Context, b scrubbed.Block) error {
 	m, view := &k.mends, k.lastView()
-	if view.Dir == "" {
+	if !view.Home.Stores() {
 		return nil // The daemon stores nothing, and the block is worth more than a copy that is known to be wrong.
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*filePatience)
@@ -128,12 +128,12 @@ func (k *Keeper) saveRotten(ctx context.Context, b scrubbed.Block) error {
 	if err == nil {
 		_, err = aside(ctx, func() (any, error) {
 			defer func() { <-m.saveTurn }()
-			if id := scrubbed.IDOfDay(time.Now()); m.file.Scrub != id || m.dir != view.Dir {
-				m.file, m.dir = scrubbed.NewFile(view.Dir, id, view.Self), view.Dir
+			if id := scrubbed.IDOfDay(time.Now()); m.file.Scrub != id {
+				m.file = scrubbed.NewFile(view.dir(), id, view.Self)
 			} else if reflect.DeepEqual(b, m.last) {
 				return nil, nil
 			}
-			err := m.file.Append(b)
+			err := view.Home.Use(kept.Scrubs, func(dir string) error { return m.file.In(dir).Append(b) })
 			if m.last = b; err != nil {
 				m.file = scrubbed.File{}
 			}

@@ -3,13 +3,13 @@ package scrub
 import (
 	"math"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/replication/look"
 	"github.com/urbd/urbd/transport/wire"
 )
@@ -147,7 +147,7 @@ func TestAllNodesReboot(t *testing.T) {
 		if c.read < 38*mib || c.read > 44*mib {
 			t.Errorf("%d bytes were read in 21 s at 2 MiB/s", c.read)
 		}
-		if err := os.WriteFile(filepath.Join(c.dirs[2], recordFile), []byte(`{"version":1,"lat`), 0o644); err != nil {
+		if err := os.WriteFile(c.homes[2].Path(kept.ScrubRecord), []byte(`{"version":1,"lat`), 0o644); err != nil {
 			t.Fatal(err)
 		}
 		c.read, c.primaries = 0, nodeSet(2)
@@ -205,8 +205,9 @@ func TestRecordAndSavedBlocksFollowARename(t *testing.T) {
 		c.change(func() { c.disks[1][0] = 1 })
 		c.begin(0, repair)
 		s := c.await(0, slotLatest, control.ScrubFinished)
-		c.change(func() { c.dirs[0] += "-renamed" })
-		synctest.Wait()
+		if err := c.homes[0].Rename("r1", func(takeName func()) error { takeName(); return nil }); err != nil {
+			t.Fatal(err)
+		}
 		c.begin(0, control.ScrubOptions{Undo: s.ID})
 		if s := c.await(0, slotErrand, control.ScrubFinished); s.Repaired != 1 {
 			t.Errorf("%+v", s)

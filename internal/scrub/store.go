@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
-	"path/filepath"
 	"sync"
 	"time"
 
@@ -14,7 +12,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/internal/health/logbook"
-	"github.com/urbd/urbd/internal/scrub/scrubbed"
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/stored"
 )
 
@@ -22,7 +20,6 @@ import (
 // nobody waits for without a limit.
 
 const (
-	recordFile    = scrubbed.RecordFile
 	recordVersion = 1
 	closePatience = time.Second
 )
@@ -56,16 +53,21 @@ type store struct {
 	writing chan struct{} // It is closed when the writer ends, and nil while there is none.
 
 	// These belong to load, and then to the writer.
-	dir       string
+	home      *kept.Home
 	text      []byte
 	hasWarned bool // The last write has failed, and the log says so.
 }
 
 // load returns what the file has. What cannot be used counts as missing, because the peers know the same.
-func (s *store) load(dir string) (record fileRecord) {
-	s.dir = dir
-	path := filepath.Join(dir, recordFile)
-	text, err := s.read(path)
+func (s *store) load(home *kept.Home) (record fileRecord) {
+	s.home = home
+	var path string
+	var text []byte
+	err := home.Use(kept.ScrubRecord, func(now string) (err error) {
+		path = now
+		text, err = s.read(path)
+		return err
+	})
 	if err == nil {
 		err = recordKind.Decode(path, text, &record)
 	}
@@ -87,7 +89,7 @@ func (s *store) load(dir string) (record fileRecord) {
 }
 
 // put has a record written. It must not be called before load has returned.
-func (s *store) put(dir string, record fileRecord) {
+func (s *store) put(record fileRecord) {
 	record.Version = recordVersion
 	text, err := recordKind.Encode(record)
 	if err != nil {
@@ -96,7 +98,7 @@ func (s *store) put(dir string, record fileRecord) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.next = func() {
-		err := s.write(dir, text)
+		err := s.write(text)
 		isLoss := err != nil && record.Latest != nil
 		if isLoss && !s.hasWarned {
 			s.log.Warn().Err(err).Msg("the record of the scrubs could not be stored, so after a reboot this node knows only what its peers tell")
@@ -124,34 +126,15 @@ func (s *store) writeAll() {
 	}
 }
 
-func (s *store) write(dir string, text []byte) error {
-	if dir == s.dir && bytes.Equal(text, s.text) {
+func (s *store) write(text []byte) error {
+	if bytes.Equal(text, s.text) {
 		return nil
 	}
-	if err := errors.Join(os.MkdirAll(dir, 0o755), s.moveTo(dir)); err != nil {
-		return err
-	}
 	s.text = nil // After a failure the file may have either text.
-	if err := recordKind.WriteBytes(filepath.Join(dir, recordFile), text); err != nil {
+	if err := s.home.Use(kept.ScrubRecord, func(path string) error { return recordKind.WriteBytes(path, text) }); err != nil {
 		return err
 	}
 	s.text = text
-	return nil
-}
-
-// moveTo has the record and the saved blocks follow a resource that was renamed.
-func (s *store) moveTo(dir string) error {
-	if dir == s.dir {
-		return nil
-	}
-	entries, _ := os.ReadDir(s.dir) // There may be no folder yet.
-	for _, e := range entries {
-		if err := os.Rename(filepath.Join(s.dir, e.Name()), filepath.Join(dir, e.Name())); err != nil {
-			return err
-		}
-	}
-	_ = os.Remove(s.dir) // An empty folder does no harm.
-	s.dir = dir
 	return nil
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/scrub/mend"
 	"github.com/urbd/urbd/replication/checksum"
 )
@@ -26,7 +27,7 @@ type Resource interface {
 
 // View is the state of a resource at one moment. A set of nodes has a bit for each node-id.
 type View struct {
-	Dir       string // The folder for the record and the saved blocks. It is empty if the daemon stores nothing.
+	Home      *kept.Home // It has the record and the saved blocks, unless the daemon stores nothing.
 	Self      uint8
 	Names     map[uint8]string
 	Primaries uint32
@@ -152,4 +153,12 @@ func (v *View) stamps() map[uint32]uint64 {
 		}
 	}
 	return all
+}
+
+// dir returns the folder of the saved blocks, for whoever only reads them. It is empty if the daemon stores nothing.
+func (v View) dir() string {
+	if !v.Home.Stores() {
+		return ""
+	}
+	return v.Home.Path(kept.Scrubs)
 }

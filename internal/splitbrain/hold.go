@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/urbd/urbd/internal/ondisk/nohandler"
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/stored"
 )
 
@@ -31,7 +31,7 @@ type hold struct {
 var lockFile = stored.Kind{IsPrivate: true, IsVolatile: true, Next: "Remove it, and repeat the command"}
 
 // lockPath returns the file of the lock. While it exists, the daemon runs urbdadm before each resync.
-func lockPath(runDir, resource string) string { return nohandler.RepairLock(runDir, resource) }
+func lockPath(runDir, resource string) string { return kept.RepairLock.Path(runDir, resource) }
 
 func heldPath(lock string, volume int) string { return fmt.Sprintf("%s.held-%d", lock, volume) }
 

@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/replication/unit"
@@ -38,8 +38,9 @@ type Repair struct {
 	KeptID   int
 	Disks    []Disk
 	RunDir   string
-	SaveTo   string // the folder for the saved blocks
-	DryRun   bool   // Only check whether the repair can begin.
+	SaveTo   string            // the folder for the saved blocks
+	OnSaved  func(path string) // It is called whenever blocks have been added to a file. It may be nil.
+	DryRun   bool              // Only check whether the repair can begin.
 	Out      io.Writer
 
 	hold    *hold
@@ -160,10 +161,11 @@ func (r *Repair) saveOwnBlocks(ctx context.Context, before *control.Resource) er
 			continue
 		}
 		s := &rescue{disk: disk, header: Header{Resource: r.Resource, Volume: disk.Volume, Node: r.Self, Kept: r.Kept, Saved: now},
-			path: filepath.Join(r.SaveTo, fmt.Sprintf("%s-%d-%s.blocks", r.Resource, disk.Volume, now.Format("20060102-150405.000")))}
+			path: kept.SplitBrain.In(r.SaveTo, r.Resource, disk.Volume, now.Format(kept.DateLayout))}
 		if err := errors.Join(r.hold.holdBack(disk.Volume), r.saveDetached(ctx, s, ownBlocks)); err != nil {
 			return err
 		}
+		r.tellSaved(s)
 		fmt.Fprintf(r.Out, "Saved %s that %s had changed to %s.\n", prose.Size(s.saved.Weight(0)*unit.BlockSize), r.Self, s.path)
 		r.rescues, r.held = append(r.rescues, s), append(r.held, s)
 	}
@@ -179,6 +181,7 @@ func (r *Repair) savePeerBlocks(ctx context.Context) error {
 		if err := r.saveDetached(ctx, s, peerBlocks); err != nil {
 			return err
 		}
+		r.tellSaved(s)
 		fmt.Fprintf(r.Out, "Saved %s more, which only %s had changed.\n", prose.Size(s.saved.Weight(0)*unit.BlockSize), r.Kept)
 		if err := r.hold.release(s.disk.Volume); err != nil {
 			return err
@@ -312,4 +315,10 @@ func (r *Repair) connectOthers(before *control.Resource) error {
 		fmt.Fprintf(r.Out, "Run on %s: urbdadm connect %s. If it has the discarded data, too, it then reports split brain and needs the same repair.\n", c.Net.Name, r.Resource)
 	}
 	return nil
+}
+
+func (r *Repair) tellSaved(s *rescue) {
+	if r.OnSaved != nil {
+		r.OnSaved(s.path)
+	}
 }

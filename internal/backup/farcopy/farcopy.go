@@ -10,13 +10,13 @@ import (
 	"io/fs"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/urbd/urbd/internal/folders"
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/remote"
 	"github.com/urbd/urbd/internal/service/servicefile"
 	"github.com/urbd/urbd/internal/stored"
@@ -24,14 +24,14 @@ import (
 
 // Dir has the schedules, and RunDir has the statuses. Only tests change them.
 var (
-	Dir    = "/etc/urbd.d"
-	RunDir = folders.Run + "/backup"
+	Dir    = folders.Etc
+	RunDir = kept.BackupStatus.Folder(folders.Run)
 )
 
 // Path returns where the schedule of a resource is.
-func Path(resource string) string { return filepath.Join(Dir, resource+".backup.json") }
+func Path(resource string) string { return kept.Schedule.Path(Dir, resource) }
 
-func statusPath(resource string) string { return filepath.Join(RunDir, resource+".json") }
+func statusPath(resource string) string { return kept.BackupStatus.In(RunDir, resource) }
 
 var (
 	scheduleFile = stored.Kind{IsIndented: true, Next: "Repeat 'urbdadm backup' with --every and all its other options"}

@@ -36,6 +36,8 @@ type Request struct {
 	// has changed since the first Request, whose place this one takes.
 	IsSecondPass bool `json:"secondPass,omitempty"`
 
+	FormerNames []string `json:"formerNames,omitempty"` // The folder may know the resource by one of these.
+
 	Attachments map[string][]byte `json:"attachments,omitempty"` // These small files are stored with the state.
 }
 
@@ -284,7 +286,7 @@ func (w *Writer) admit(q *Request) error {
 	switch {
 	case q.Force:
 		return nil
-	case c.Resource != "" && c.Resource != q.Resource:
+	case c.Resource != "" && c.Resource != q.Resource && !slices.Contains(q.FormerNames, c.Resource):
 		return fmt.Errorf("%w: it has the resource %q. Choose another folder, or add --force if the resource has been renamed", ErrForeign, c.Resource)
 	case c.newest() != nil && q.AnyDate:
 		return (&Source{Time: c.newest().Time, Volumes: q.Volumes}).follows(c.newest())

@@ -76,7 +76,7 @@ func lineageOf(r *control.Resource, d *control.Device) view.Lineage {
 
 // claims returns nil if a state is of this resource's data.
 func (k *kin) claims(s *folder.State) error {
-	if s.Resource != k.resource {
+	if !backup.IsNameOf(k.resource, s.Resource) {
 		return fmt.Errorf("%w: it has the backup of %q. Choose another folder", backup.ErrForeign, s.Resource)
 	}
 	isRelated, isRefuted := false, false

@@ -2,14 +2,12 @@ package unfinished
 
 import (
 	"crypto/sha256"
-	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 	"path/filepath"
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/internal/atomicfile"
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/stored"
 )
 
@@ -21,20 +19,11 @@ type record struct {
 
 var recordFile = stored.Kind{}
 
-func recordPath(varLib, resource string) string {
-	return filepath.Join(varLib, "restore", resource+".json")
-}
-
-// Forget removes the file of a resource that is gone.
-func Forget(varLib, resource string) error { return remove(recordPath(varLib, resource)) }
-
-func remove(path string) error {
-	if err := os.Remove(path); errors.Is(err, fs.ErrNotExist) {
-		return nil
-	} else if err != nil {
-		return err
-	}
-	return atomicfile.SyncDir(filepath.Dir(path))
+// IsNoted reports whether the file of a resource that is down tells of an unfinished restore, or cannot be used.
+func IsNoted(varLib, resource string) bool {
+	var file record
+	err := recordFile.Read(kept.Restore.Path(varLib, resource), &file)
+	return stored.IsRefused(err) || file.Restore.IsUnfinished()
 }
 
 // A Path is an unfinished restore to a file or to a disk. Its Restore has no turn.
@@ -45,7 +34,7 @@ type Path struct {
 
 var pathFile = stored.Kind{Next: "Remove it, and name the state with --state if you repeat the restore", IsIndented: true}
 
-func pathsDir(varLib string) string { return filepath.Join(varLib, "restore", "paths") }
+func pathsDir(varLib string) string { return kept.PathRestores.Path(varLib) }
 
 // Key stands for a target in the names of files and holders.
 func Key(target string) string { return fmt.Sprintf("%.8x", sha256.Sum256([]byte(target))) }
@@ -67,7 +56,7 @@ func ReadPath(varLib, target string) (control.Restore, error) {
 // Write makes the note stable, or removes it if the restore is over.
 func (p Path) Write(varLib string) error {
 	if !p.Restore.IsUnfinished() {
-		return remove(pathOf(varLib, p.Target))
+		return atomicfile.Remove(pathOf(varLib, p.Target))
 	}
 	return pathFile.Write(pathOf(varLib, p.Target), p)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/stored"
 )
 
@@ -70,16 +71,14 @@ const (
 // Keeper keeps the record of one resource on one node, and tells it to the peers.
 type Keeper struct {
 	res      Resource
-	varLib   string // It is empty if the daemon stores nothing.
+	home     *kept.Home
 	log      zerolog.Logger
 	due      chan struct{} // It wakes Run.
 	loaded   chan struct{} // It is closed when the file has been read.
 	loadedBy time.Time     // No question waits for longer.
 	ended    chan struct{} // It is closed when Run has returned.
 
-	// These belong to Run.
-	fileName string // The resource's name in the file's.
-	file     record // What the file has.
+	file record // What the file has. It belongs to Run.
 
 	mu          sync.Mutex // It is held only for moments, because an engine's thread takes it.
 	known       control.Restore
@@ -92,8 +91,8 @@ type Keeper struct {
 }
 
 // NewKeeper returns a keeper that does nothing until Run is called.
-func NewKeeper(res Resource, varLib, name string, log zerolog.Logger) *Keeper {
-	return &Keeper{res: res, varLib: varLib, fileName: name, log: log, due: make(chan struct{}, 1), loaded: make(chan struct{}), ended: make(chan struct{}),
+func NewKeeper(res Resource, home *kept.Home, log zerolog.Logger) *Keeper {
+	return &Keeper{res: res, home: home, log: log, due: make(chan struct{}, 1), loaded: make(chan struct{}), ended: make(chan struct{}),
 		loadedBy: time.Now().Add(loadPatience), told: map[uint8]Note{}, sent: map[uint8]Note{}}
 }
 
@@ -243,11 +242,10 @@ func (k *Keeper) AwaitEnd() {
 
 func (k *Keeper) load() {
 	defer close(k.loaded)
-	if k.varLib == "" {
+	if !k.home.Stores() {
 		return
 	}
-	path := recordPath(k.varLib, k.fileName)
-	err := recordFile.Read(path, &k.file)
+	err := k.home.Use(kept.Restore, func(path string) error { return recordFile.Read(path, &k.file) })
 	if stored.IsRefused(err) {
 		k.file = record{Restore: control.Restore{Turn: doubtTurn, Doubt: fmt.Sprintf("it is not known whether a restore is unfinished, because %.400v", err)}}
 	} else if err != nil { // There is no file, or no folder in which one could have been stored.
@@ -309,18 +307,15 @@ func (k *Keeper) store(view View, known control.Restore) error {
 	k.mu.Lock()
 	isFileNeeded := k.shelved != nil && known.Turn == 0 // Its disks may yet be attached.
 	k.mu.Unlock()
-	isSame := k.file.Restore.Turn == known.Turn && (known.Turn == 0 || maps.Equal(k.file.Stamps, view.Stamps) && k.fileName == view.Name)
-	if k.varLib == "" || len(view.Stamps) == 0 || known.Doubt != "" || isFileNeeded || isSame {
+	isSame := k.file.Restore.Turn == known.Turn && (known.Turn == 0 || maps.Equal(k.file.Stamps, view.Stamps))
+	if !k.home.Stores() || len(view.Stamps) == 0 || known.Doubt != "" || isFileNeeded || isSame {
 		return nil
 	}
 	next := record{view.Stamps, known}
-	if err := recordFile.Write(recordPath(k.varLib, view.Name), next); err != nil {
+	if err := k.home.Use(kept.Restore, func(path string) error { return recordFile.Write(path, next) }); err != nil {
 		return err
 	}
-	former := k.fileName
-	if k.file, k.fileName = next, view.Name; former != view.Name {
-		return Forget(k.varLib, former)
-	}
+	k.file = next
 	return nil
 }
 

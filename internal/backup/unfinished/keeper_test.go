@@ -8,6 +8,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/stored/storedtest"
 )
 
@@ -28,7 +29,7 @@ func newNode(t *testing.T, id uint8, stamps Stamps) *node {
 }
 
 func (n *node) boot() {
-	n.Keeper, n.peers, n.view.Peers, n.view.IsPrimary = NewKeeper(n, n.dir, n.view.Name, zerolog.Nop()), map[uint8]*node{}, nil, false
+	n.Keeper, n.peers, n.view.Peers, n.view.IsPrimary = NewKeeper(n, kept.NewHome(kept.Roots{kept.VarLib: n.dir}, n.view.Name), zerolog.Nop()), map[uint8]*node{}, nil, false
 	n.load()
 	n.Wake()
 }
@@ -129,6 +130,9 @@ func TestKeeper_TheRecordBelongsToTheData(t *testing.T) {
 	b.boot()
 	b.expect(true, "with a copy of the half")
 
+	if err := b.home.Rename("r1", func(takeName func()) error { takeName(); return nil }); err != nil {
+		t.Fatal(err)
+	}
 	b.view.Name = "r1"
 	settle(b)
 	b.boot()
@@ -146,7 +150,7 @@ func TestKeeper_ADamagedFileCountsAsUnfinished(t *testing.T) {
 	a.set()
 	settle(a, b)
 	cut(a, b)
-	path := recordPath(b.dir, "r0")
+	path := kept.Restore.Path(b.dir, "r0")
 	storedtest.Damage(t, path, func() (r record, err error) {
 		err = recordFile.Read(path, &r)
 		return r, err

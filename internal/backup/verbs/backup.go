@@ -144,7 +144,7 @@ func (c command) backupOptions(mode string) (o backup.Options, err error) {
 		}
 	}
 	o.Force, o.Scratch, o.Stderr, o.OpenView = c.Has("force"), c.First("scratch"), c.Err, view.Open
-	o.Anew, o.Memory = c.Has("anew"), folders.VarLib+"/backup-folders"
+	o.Anew, o.Memory = c.Has("anew"), folders.VarLib
 	o.Node, err = c.Node()
 	return o, err
 }

@@ -41,7 +41,7 @@ func (c command) printBackup(o backup.Options, r backup.Result) {
 
 // checkOwner refuses a state of another resource than the one that was named, if one was.
 func checkOwner(o backup.Options, s folder.State) error {
-	if o.Resource != "" && o.Resource != s.Resource {
+	if o.Resource != "" && !backup.IsNameOf(o.Resource, s.Resource) {
 		return fmt.Errorf("%s: %w: it has the resource %q. Check the name of the folder", o.Place, backup.ErrForeign, s.Resource)
 	}
 	return nil

@@ -1,19 +1,22 @@
 package verbs
 
 import (
-	"path/filepath"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/internal/backup/farcopy"
 	"github.com/urbd/urbd/internal/folders"
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/ondisk/knowndisks"
 	"github.com/urbd/urbd/internal/ondisk/lasthandlers"
 	"github.com/urbd/urbd/internal/ondisk/lastknown"
 	"github.com/urbd/urbd/internal/ondisk/verifies"
 	"github.com/urbd/urbd/internal/ondisk/votes"
 	"github.com/urbd/urbd/internal/scrub/rescued"
-	"github.com/urbd/urbd/internal/scrub/scrubbed"
 	"github.com/urbd/urbd/internal/service/servicefile"
 	"github.com/urbd/urbd/internal/stored"
 )
@@ -35,13 +38,35 @@ type filesOfResource struct {
 	rescued []rescued.Summary
 }
 
+// checks reads the file of each row that the daemon or a unit would read later. Votes are read with their sightings. The
+// files of a service and of a schedule have findings of their own.
+var checks = map[*kept.Row]func(kept.File) []error{
+	kept.Vote:         func(f kept.File) []error { return votes.Check(f.Path) },
+	kept.Copies:       func(f kept.File) []error { return kept.CheckCopies(f.Path) },
+	kept.Promoter:     func(f kept.File) []error { return servicefile.CheckRunFiles(f.Resource) },
+	kept.BackupStatus: func(f kept.File) []error { return farcopy.CheckStatus(f.Resource) },
+	kept.Names:        func(f kept.File) []error { return []error{kept.CheckNames(f.Path)} },
+	kept.Handlers:     func(f kept.File) []error { return []error{lasthandlers.Check(folders.Run, f.Resource)} },
+	kept.Journal:      func(f kept.File) []error { return []error{journalFile.ReadPart(f.Path, &struct{}{})} },
+	kept.ScrubRecord:  func(f kept.File) []error { return []error{scrubFile.ReadPart(f.Path, &struct{}{})} },
+	kept.Verifies:     func(f kept.File) []error { return errorOf(verifies.Load(f.Path)) },
+	kept.History:      func(f kept.File) []error { return errorOf(servicefile.ReadHistory(f.Resource)) },
+	kept.DiskSize:     func(f kept.File) []error { return errorOf(lastknown.Read(f.Minor, folders.VarLib)) },
+	kept.Disk: func(f kept.File) []error {
+		return []error{knowndisks.Open(folders.VarLib).Check(knowndisks.Volume{Resource: f.Resource, NodeID: uint32(f.Node), Number: uint32(f.Volume)})}
+	},
+}
+
+func errorOf[T any](_ T, err error) []error { return []error{err} }
+
 // storedFiles reads the files of each resource, and returns the results by its name.
 func storedFiles(resources []control.Resource) map[string]filesOfResource {
 	found := make(chan filesOfResource, len(resources))
 	go func() {
+		files := kept.Usual().Find("", func(r *kept.Row) bool { return checks[r] != nil })
 		for i := range resources {
-			saved, damaged := rescued.Summaries(rescued.Dir(scrubbed.Dir(folders.VarLib, resources[i].Name)))
-			found <- filesOfResource{append(stored.Refusals(readFiles(&resources[i])...), damaged...), saved}
+			saved, damaged := rescued.Summaries(kept.Resyncs.Path(folders.VarLib, resources[i].Name))
+			found <- filesOfResource{append(refusals(&resources[i], files), damaged...), saved}
 		}
 	}()
 	all, late := map[string]filesOfResource{}, time.After(filePatience)
@@ -55,16 +80,40 @@ func storedFiles(resources []control.Resource) map[string]filesOfResource {
 	return all
 }
 
-func readFiles(r *control.Resource) []error {
-	_, errVerifies := verifies.Load(verifies.File(folders.VarLib, r.Name))
-	errs := []error{errVerifies, lasthandlers.Check(folders.Run, r.Name),
-		journalFile.ReadPart(filepath.Join(folders.Run, "res", r.Name+".json"), &struct{}{}),
-		scrubFile.ReadPart(filepath.Join(scrubbed.Dir(folders.VarLib, r.Name), scrubbed.RecordFile), &struct{}{})}
-	for i := range r.Devices {
-		d := &r.Devices[i]
-		_, errSize := lastknown.Read(int(d.Minor), folders.VarLib)
-		errs = append(errs, errSize, knowndisks.Open(folders.VarLib).Check(knowndisks.Volume{Resource: r.Name, NodeID: r.Opts.NodeID, Number: d.Volume}))
-		errs = append(errs, votes.Check(votes.File(folders.VarLib, r.Name, r.Opts.NodeID, d.Volume))...)
+// refusals reads those of the files that a running resource would use.
+func refusals(r *control.Resource, files []kept.File) (errs []error) {
+	for _, f := range files {
+		isUsed := f.Resource == r.Name && f.Volume < 0
+		for i := range r.Devices {
+			d := &r.Devices[i]
+			isUsed = isUsed || f.Minor == int(d.Minor) || f.Volume == int(d.Volume) && f.Resource == r.Name && f.Node == int(r.Opts.NodeID)
+		}
+		if isUsed {
+			errs = append(errs, checks[f.Row](f)...)
+		}
 	}
-	return append(append(errs, servicefile.CheckRunFiles(r.Name)...), farcopy.CheckStatus(r.Name)...)
+	return stored.Refusals(errs...)
+}
+
+// strayFiles returns a note for each resource that has lasting files here, and is neither up nor configured.
+func strayFiles(exists func(resource string) bool) (notes []string) {
+	found := make(chan []kept.File, 1)
+	go func() {
+		found <- kept.Usual().Find("", func(r *kept.Row) bool { return r.Root != kept.Run && r.AtRename != kept.Unmoved })
+	}()
+	paths := map[string][]string{}
+	select {
+	case files := <-found:
+		for _, f := range files {
+			if f.Resource != "" && !exists(f.Resource) {
+				paths[f.Resource] = append(paths[f.Resource], f.Path)
+			}
+		}
+	case <-time.After(filePatience):
+	}
+	for _, name := range slices.Sorted(maps.Keys(paths)) {
+		notes = append(notes, fmt.Sprintf("This node has no resource %s, and still has these files of it: %s. "+
+			"If you have renamed it in the configuration, bring it up first. Otherwise remove them when you no longer need them.", name, strings.Join(paths[name], ", ")))
+	}
+	return notes
 }

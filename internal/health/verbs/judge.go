@@ -87,6 +87,11 @@ func (c command) judge(names []string, salt string) health.NodeReport {
 	if len(names) == 0 {
 		addRestores(&answer)
 	}
+	if len(names) == 0 && confErr == nil {
+		answer.Notes = strayFiles(func(name string) bool {
+			return control.FindResource(resources, name) != nil || j.conf.Resources != nil && j.conf.Find(name) != nil
+		})
+	}
 	return answer
 }
 

@@ -14,6 +14,10 @@ func (c command) printHealth(answer health.NodeReport, healthyToo bool) {
 		fmt.Fprintln(c.Out)
 		terminal.Labelled(c.Out, "reason", text)
 	}
+	for _, text := range answer.Notes {
+		fmt.Fprintln(c.Out)
+		terminal.Labelled(c.Out, "note", text)
+	}
 	for _, r := range answer.Resources {
 		if r.Level == health.OK && !healthyToo {
 			continue

@@ -73,6 +73,12 @@ func (r *Refusal) Error() string { return r.Why }
 type Admission struct {
 	// Stamp is the device UUID that the attach has to store in the superblock.
 	Stamp uint64
+	// Former is the other resource whose volume had these data on this node, or "". IsRecognised says that it had the same
+	// stamp and minor, as after a rename in the configuration. Otherwise an administrator has accepted the disk.
+	Former       string
+	IsRecognised bool
+	// IsNewcomer says that the volume's name is known with other meta data and another minor, so that it may be another resource's.
+	IsNewcomer bool
 
 	book     *Book
 	note     note
@@ -123,6 +129,12 @@ func (b *Book) Admit(c *Candidate) (*Admission, error) {
 	}
 	a := &Admission{book: b}
 	stampIsShared := a.sortOut(&j)
+	for _, n := range a.obsolete {
+		if n.volume.Resource != c.Volume.Resource && !c.isNew() && !a.IsRecognised {
+			a.Former, a.IsRecognised = n.volume.Resource, n == j.previous
+		}
+	}
+	a.IsNewcomer = c.isNew() && own != nil && own.damage == nil && own.Minor != c.Minor && !j.sharesDisk(own)
 	if j.previous != nil {
 		now.Written = j.previous.Written
 	}

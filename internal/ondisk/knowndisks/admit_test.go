@@ -4,11 +4,11 @@ import (
 	"bytes"
 	"errors"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/stored/storedtest"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/md/mdfile"
@@ -146,7 +146,7 @@ func TestExternalMetaData(t *testing.T) {
 
 	n.use("r3", data1, newDisk("k", "K"))
 	n.refuses("r1", data1, meta1, "disk of r3/0")
-	must(t, n.book.Rename("r3", "r4"))
+	must(t, rename(n.book, "r3", "r4"))
 	n.attached = []string{"r4"} // It has gone on to another disk.
 	n.refuses("r1", data1, meta1, "r3/0 has used it since")
 }
@@ -166,12 +166,12 @@ func TestNotesAreLostOrDamaged(t *testing.T) {
 	n, a, b := newNode(t), newDisk("a", "A"), newDisk("b", "B")
 	n.use("r0", a, a)
 	n.use("r1", b, b)
-	n.book = Open(filepath.Dir(n.book.dir))
+	n.book = Open(n.book.varLib)
 	n.refuses("r0", b, b, "disk of r1/0")
 	must(t, os.WriteFile(n.book.file(Volume{Resource: "r1"}), []byte("{"), 0o600))
 	n.refuses("r0", b, b, "whether it belongs to r1/0")
 	n.admits("r0", a, a)
-	must(t, errors.Join(n.book.NoteSectors(Volume{Resource: "r1"}, 8), n.book.NoteMounted(MountTable{"", "b"}), n.book.Rename("r1", "r2")))
+	must(t, errors.Join(n.book.NoteSectors(Volume{Resource: "r1"}, 8), n.book.NoteMounted(MountTable{"", "b"}), rename(n.book, "r1", "r2")))
 	n.refuses("r2", b, b, "r2.0.0 cannot be used")
 	f, err := mdfile.Open(placeOf(b, b))
 	must(t, err)
@@ -185,6 +185,11 @@ func TestNotesAreLostOrDamaged(t *testing.T) {
 		}
 		return n.book.read(Volume{Resource: "r2"}), nil
 	})
-	must(t, os.RemoveAll(n.book.dir))
+	must(t, os.RemoveAll(kept.Disk.Folder(n.book.varLib)))
 	n.admits("r1", b, b)
+}
+
+func rename(b *Book, from, to string) error {
+	defer b.Reread()
+	return kept.Roots{kept.VarLib: b.varLib}.Rename(from, to, nil)
 }

@@ -5,16 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
-	"strconv"
 	"sync"
+	"time"
 
 	"github.com/urbd/urbd/internal/atomicfile"
-	"github.com/urbd/urbd/internal/pattern"
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/stored"
 	"github.com/urbd/urbd/replication/md/mdfile"
 )
@@ -54,22 +52,21 @@ type note struct {
 
 // A Book is the notes of a node. Calls for different volumes may run at the same time.
 type Book struct {
-	dir string
+	varLib string
 
 	mu sync.Mutex
 	// all has every note, so that the first attaches of a thousand volumes need not read a million files. It is nil
 	// until a disk comes that is not as its volume's note says.
-	all map[Volume]*note
+	all   map[Volume]*note
+	allAt time.Time // What kept.LastRename has said before all was read.
 }
 
 // Open returns the book in a node's state directory. It reads and makes nothing yet.
-func Open(varLib string) *Book { return &Book{dir: filepath.Join(varLib, "disks")} }
+func Open(varLib string) *Book { return &Book{varLib: varLib} }
 
 func (b *Book) file(v Volume) string {
-	return filepath.Join(b.dir, fmt.Sprintf("%s.%d.%d", v.Resource, v.NodeID, v.Number))
+	return kept.Disk.Path(b.varLib, v.Resource, v.NodeID, v.Number)
 }
-
-var fileName = pattern.Lazy(`(?s)^(.+)\.(\d{1,9})\.(\d{1,9})$`)
 
 var noteFile = stored.Kind{IsPrivate: true, Next: "If the volume has its right disk attached, remove the file. Otherwise the next attach is refused"}
 
@@ -97,7 +94,8 @@ func (b *Book) Check(v Volume) error {
 func (b *Book) find(fits func(*note) bool) (found []*note) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.all == nil {
+	if at := kept.LastRename(b.varLib); b.all == nil || !at.Equal(b.allAt) {
+		b.allAt = at
 		b.readAll()
 	}
 	for n := range maps.Values(b.all) {
@@ -110,16 +108,26 @@ func (b *Book) find(fits func(*note) bool) (found []*note) {
 
 func (b *Book) readAll() {
 	b.all = map[Volume]*note{}
-	entries, _ := os.ReadDir(b.dir) // What cannot be read is not known.
-	for _, e := range entries {
-		if parts := fileName().FindStringSubmatch(e.Name()); parts != nil {
-			node, _ := strconv.Atoi(parts[2]) // Both are digits.
-			number, _ := strconv.Atoi(parts[3])
-			if n := b.read(Volume{parts[1], uint32(node), uint32(number)}); n != nil {
-				b.all[n.volume] = n
-			}
+	for _, f := range kept.Disk.Find(b.varLib, "") {
+		if n := b.read(Volume{f.Resource, uint32(f.Node), uint32(f.Volume)}); n != nil {
+			b.all[n.volume] = n
 		}
 	}
+}
+
+// Reread says that this process has renamed notes. Two renames may come too soon after each other for kept.LastRename.
+func (b *Book) Reread() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.all = nil
+}
+
+// Minors returns the minors that a resource's volumes had on this node.
+func (b *Book) Minors(resource string) (minors []uint32) {
+	for _, n := range b.find(func(n *note) bool { return n.volume.Resource == resource && n.damage == nil && n.TakenBy == "" }) {
+		minors = append(minors, n.Minor)
+	}
+	return minors
 }
 
 // write puts a note on stable storage, whole or not at all. It writes nothing if the note is unchanged, as it is at most attaches.
@@ -148,48 +156,19 @@ func (b *Book) write(n note) error {
 
 // makeDir lets everybody see which notes there are, which noteFile would not.
 func (b *Book) makeDir() error {
-	if _, err := os.Stat(b.dir); err == nil {
+	dir := kept.Disk.Folder(b.varLib)
+	if _, err := os.Stat(dir); err == nil {
 		return nil
 	}
-	if err := os.MkdirAll(b.dir, 0o755); err != nil {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	return atomicfile.SyncParents(b.dir, 2)
+	return atomicfile.SyncParents(dir, 2)
 }
 
 // remove deletes the note of a volume. The next write makes that stable.
 func (b *Book) remove(v Volume) error {
-	if err := os.Remove(b.file(v)); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
-}
-
-// Rename gives the notes of a resource to its new name. Notes of an earlier resource of that name are dropped.
-func (b *Book) Rename(from, to string) error {
-	var errs []error
-	for _, n := range b.find(func(n *note) bool { return n.volume.Resource == to }) {
-		errs = append(errs, b.remove(n.volume))
-	}
-	for _, n := range b.find(func(n *note) bool { return n.volume.Resource == from }) {
-		renamed := *n
-		renamed.volume.Resource = to
-		if n.damage != nil {
-			errs = append(errs, os.Rename(b.file(n.volume), b.file(renamed.volume)))
-		} else {
-			errs = append(errs, b.remove(n.volume), b.write(renamed))
-		}
-	}
-	return errors.Join(errs...)
-}
-
-// Forget deletes the notes of a resource.
-func (b *Book) Forget(resource string) error {
-	var errs []error
-	for _, n := range b.find(func(n *note) bool { return n.volume.Resource == resource }) {
-		errs = append(errs, b.remove(n.volume))
-	}
-	return errors.Join(errs...)
+	return atomicfile.RemoveVolatile(b.file(v))
 }
 
 // Sectors returns the size that a volume had when this node saw it last, or 0 if that is not known.

@@ -8,9 +8,9 @@ package lasthandlers
 import (
 	"errors"
 	"os"
-	"path/filepath"
 	"strings"
 
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/stored"
 	"github.com/urbd/urbd/internal/textfile"
 )
@@ -32,7 +32,7 @@ type Note struct {
 }
 
 func fileOf(runDir, resource string) string {
-	return filepath.Join(runDir, "handlers", resource+".json")
+	return kept.Handlers.Path(runDir, resource)
 }
 
 // noteFile is private, because a handler's command line may hold a password.

@@ -11,10 +11,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"path/filepath"
 	"strconv"
 	"strings"
 
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/ondisk/signature"
 	"github.com/urbd/urbd/internal/pattern"
 	"github.com/urbd/urbd/internal/stored"
@@ -38,7 +38,7 @@ func Of(f *mdfile.File, device string) (n Note, ok bool) {
 
 // File returns the path of the note of minor in dir.
 func File(dir string, minor int) string {
-	return filepath.Join(dir, fmt.Sprintf("drbd-minor-%d.lkbd", minor))
+	return kept.DiskSize.Path(dir, minor)
 }
 
 // Write replaces the note of minor in dir, and makes the new note stable. It writes nothing if the note is unchanged,

@@ -16,6 +16,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/stored"
 )
 
@@ -24,11 +25,6 @@ var Handlers = []string{"disconnected", "before-resync-source", beforeResyncTarg
 
 // urbdadm has a job of its own in this handler while a split brain is repaired.
 const beforeResyncTarget = "before-resync-target"
-
-// RepairLock returns the file that exists while a split brain of the resource is being repaired.
-func RepairLock(runDir, resource string) string {
-	return filepath.Join(runDir, "split-brain-"+resource+".lock")
-}
 
 // Note says which handlers a configuration does not have.
 type Note struct {
@@ -92,7 +88,7 @@ func saysAbsent(runDir, resource, handler string) *Note {
 	if noteFile.Read(fileIn(runDir), &n) != nil || !slices.Contains(n.Absent, handler) {
 		return nil
 	}
-	if config, err := os.Readlink(filepath.Join(runDir, "drbd-resource-"+resource+".conf")); err != nil || config != n.Config {
+	if config, err := os.Readlink(kept.ConfigLink.Path(runDir, resource)); err != nil || config != n.Config {
 		return nil
 	}
 	return &n
@@ -114,7 +110,7 @@ func Holds(runDir, resource, handler string) bool {
 	if n == nil {
 		return false
 	}
-	if _, err := os.Lstat(RepairLock(runDir, resource)); handler == beforeResyncTarget && !errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Lstat(kept.RepairLock.Path(runDir, resource)); handler == beforeResyncTarget && !errors.Is(err, fs.ErrNotExist) {
 		return false
 	}
 	for path, was := range n.Sources {

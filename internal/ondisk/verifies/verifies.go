@@ -5,9 +5,8 @@ package verifies
 import (
 	"errors"
 	"io/fs"
-	"os"
-	"path/filepath"
 
+	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/stored"
 )
 
@@ -17,9 +16,6 @@ type Verify struct {
 	Peer   uint32 `json:"peer-node-id"`
 	Begun  int64  `json:"begun"` // In seconds since 1970.
 }
-
-// File returns the path of a resource's notes below a folder such as /var/lib/urbd.
-func File(folder, resource string) string { return filepath.Join(folder, "verifies", resource+".json") }
 
 var listFile = stored.Kind{Next: "Remove it, and repeat each 'urbdadm verify' that may not have reached its end"}
 
@@ -34,10 +30,7 @@ func Load(file string) (all []Verify, err error) {
 // Store replaces the verifies in a file. Without any, it removes the file.
 func Store(file string, all []Verify) error {
 	if len(all) == 0 {
-		if err := os.Remove(file); !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-		return nil
+		return atomicfile.RemoveVolatile(file)
 	}
 	return listFile.Write(file, all)
 }

@@ -30,6 +30,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/internal/atomicfile"
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/stored"
 )
 
@@ -49,11 +50,11 @@ const (
 func castagnoli() *crc32.Table { return crc32.MakeTable(crc32.Castagnoli) }
 
 // Dir returns the directory with the votes of a resource.
-func Dir(varLib, resource string) string { return filepath.Join(varLib, "votes", resource) }
+func Dir(varLib, resource string) string { return kept.Votes.Path(varLib, resource) }
 
 // File returns the name of the file with a volume's vote.
 func File(varLib, resource string, nodeID, volume uint32) string {
-	return filepath.Join(Dir(varLib, resource), fmt.Sprintf("%d.%d", nodeID, volume))
+	return kept.Vote.Path(varLib, resource, nodeID, volume)
 }
 
 // Load returns the vote in a file, or nil if there is no such file. The vote is on stable storage when
@@ -262,21 +263,3 @@ func write(file string, flags int, b []byte) error {
 
 // syncParents flushes the directories that Store may have made: the resource's, votes, and the two above.
 func syncParents(file string) error { return atomicfile.SyncParents(file, 4) }
-
-// Rename gives the votes of a resource to its new name. Votes of an earlier resource of that name are dropped.
-func Rename(varLib, from, to string) error {
-	for _, name := range []string{from, to} {
-		if name == "." || name != filepath.Base(name) || !filepath.IsLocal(name) {
-			return fmt.Errorf("%q is no name of a resource", name)
-		}
-	}
-	if err := os.RemoveAll(Dir(varLib, to)); err != nil {
-		return err
-	}
-	if err := os.Rename(Dir(varLib, from), Dir(varLib, to)); errors.Is(err, fs.ErrNotExist) {
-		return nil
-	} else if err != nil {
-		return err
-	}
-	return syncParents(filepath.Join(Dir(varLib, to), "any"))
-}

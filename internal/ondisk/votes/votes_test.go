@@ -91,22 +91,6 @@ func TestDamagedFiles(t *testing.T) {
 	}
 }
 
-func TestRenameDropsTheVotesOfAnEarlierResource(t *testing.T) {
-	varLib := t.TempDir()
-	file := storedVote(t, varLib, "ours")
-	for volume := range uint32(2) {
-		if err := Store(t.Context(), File(varLib, "r1", 2, volume), []byte("earlier")); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if err := Rename(varLib, "r0", "r1"); err != nil {
-		t.Fatal(err)
-	}
-	expect(t, file, "")
-	expect(t, File(varLib, "r1", 2, 0), "ours")
-	expect(t, File(varLib, "r1", 2, 1), "")
-}
-
 // blocksRead returns how many blocks this process has read from storage.
 func blocksRead(t *testing.T) int64 {
 	var usage unix.Rusage
@@ -181,23 +165,6 @@ func TestNothingIsStoredAfterTheEnd(t *testing.T) {
 		t.Errorf("Store returned %v, want %v", err, context.Canceled)
 	}
 	expect(t, file, "the successor's vote")
-}
-
-// A name that means another folder than the resource's own costs no votes, whoever has let it pass.
-func TestRenameRefusesNamesOfOtherFolders(t *testing.T) {
-	varLib := t.TempDir()
-	file := File(varLib, "r1", 0, 0)
-	if err := Store(t.Context(), file, []byte("a vote")); err != nil {
-		t.Fatal(err)
-	}
-	for _, name := range []string{"", ".", "..", "x/../r1"} {
-		if Rename(varLib, "r0", name) == nil || Rename(varLib, name, "r0") == nil {
-			t.Errorf("%q is taken for a name.", name)
-		}
-		if vote, err := Load(file); vote == nil {
-			t.Fatalf("%q has cost the vote of another resource (%v).", name, err)
-		}
-	}
 }
 
 // The stated length leaves the annex out, as in the files of 0.4.

@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/scrub/scrubbed"
 	"github.com/urbd/urbd/internal/stored"
 )
@@ -37,10 +38,7 @@ const (
 var summaryFile = stored.Kind{Next: "'urbdadm scrub --list-saved' still finds the saved blocks. Remove the file"}
 
 // Dir returns the folder within that of a resource's scrubs.
-func Dir(scrubs string) string { return filepath.Join(scrubs, "resyncs") }
-
-// Forget removes the folder of a resource that is gone. Nobody has asked for these blocks, so nobody would remove them.
-func Forget(scrubs string) error { return os.RemoveAll(Dir(scrubs)) }
+func Dir(scrubs string) string { return kept.Resyncs.In(scrubs) }
 
 // Summary is what one resync has saved.
 type Summary struct {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/internal/health/logbook"
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/internal/scrub/scrubbed"
 )
@@ -34,9 +35,9 @@ const (
 
 // Saver saves the blocks of one resource.
 type Saver struct {
-	ctx context.Context
-	dir func() string
-	log zerolog.Logger
+	ctx  context.Context
+	home *kept.Home
+	log  zerolog.Logger
 
 	append func(scrubbed.File, ...scrubbed.Block) error // It is File.Append, except in tests.
 
@@ -59,9 +60,9 @@ type session struct {
 	inFile  int
 }
 
-// NewSaver returns a saver that writes until ctx ends. dir returns the folder, which follows the name of the resource.
-func NewSaver(ctx context.Context, dir func() string, log zerolog.Logger) *Saver {
-	return &Saver{ctx: ctx, dir: dir, log: log, append: scrubbed.File.Append}
+// NewSaver returns a saver that writes until ctx ends.
+func NewSaver(ctx context.Context, home *kept.Home, log zerolog.Logger) *Saver {
+	return &Saver{ctx: ctx, home: home, log: log, append: scrubbed.File.Append}
 }
 
 // EndResync says that a resync has ended, so that the next one gets its own files and its own limit.
@@ -137,7 +138,7 @@ func (s *Saver) insist(x *session, blocks []scrubbed.Block, unsaved uint64) {
 	defer close(failed)
 	go s.warnUntilClosed(failed)
 	for isFirst := true; ; isFirst = false {
-		err := s.write(x, &blocks, unsaved)
+		err := s.home.Use(kept.Resyncs, func(dir string) error { return s.write(x, dir, &blocks, unsaved) })
 		switch {
 		case err == nil:
 			return
@@ -162,14 +163,13 @@ func (s *Saver) warnUntilClosed(failed <-chan error) {
 			}
 		case <-time.After(warnEvery):
 		}
-		s.log.Warn().EmbedObject(logbook.Finding.Then("Make room in the file system of " + s.dir() + ", or mend it, before the resource or the daemon is stopped.")).
+		s.log.Warn().EmbedObject(logbook.Finding.Then("Make room in the file system of " + s.home.Path(kept.Resyncs) + ", or mend it, before the resource or the daemon is stopped.")).
 			Err(why).Msg("blocks that the resync after a crash has overwritten are saved only in memory")
 	}
 }
 
 // write appends blocks, which it then takes out of the slice, and stores the summary.
-func (s *Saver) write(x *session, blocks *[]scrubbed.Block, unsaved uint64) error {
-	dir := s.dir()
+func (s *Saver) write(x *session, dir string, blocks *[]scrubbed.Block, unsaved uint64) error {
 	if x.summary.ID == 0 {
 		highest, err := makeRoom(dir)
 		if err != nil {
@@ -196,6 +196,7 @@ func (s *Saver) appendTo(x *session, dir string, blocks []scrubbed.Block) error 
 		self := slices.Collect(maps.Keys(blocks[0].Losers))[0]
 		x.file = scrubbed.NewFile(dir, x.summary.ID, self)
 	}
+	x.file = x.file.In(dir)
 	if err := s.append(x.file, blocks...); err != nil {
 		if x.inFile == 0 {
 			_ = os.Remove(x.file.Path) // It has no block, and may not be there at all.

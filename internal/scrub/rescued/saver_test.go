@@ -16,6 +16,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/scrub/scrubbed"
 )
 
@@ -28,8 +29,8 @@ func blocks(first, n int, fill byte) (all []scrubbed.Block) {
 }
 
 func newSaver(t *testing.T, log *bytes.Buffer) (s *Saver, dir string) {
-	dir = Dir(t.TempDir())
-	return NewSaver(t.Context(), func() string { return dir }, zerolog.New(zerolog.SyncWriter(log))), dir
+	home := kept.NewHome(kept.Roots{kept.VarLib: t.TempDir()}, "r0")
+	return NewSaver(t.Context(), home, zerolog.New(zerolog.SyncWriter(log))), home.Path(kept.Resyncs)
 }
 
 func isSaved(t *testing.T, dir string, block int, fill byte) {

@@ -62,22 +62,6 @@ type Block struct {
 	mend.Change
 }
 
-// Dir returns the folder in which a node keeps what it knows of a resource's scrubs.
-func Dir(varLib, resource string) string { return filepath.Join(varLib, "scrub", resource) }
-
-// RecordFile is the name of the file in that folder in which the daemon keeps the position and the results of the scrubs.
-const RecordFile = "record.json"
-
-// ForgetRecord removes that file for a resource that is gone. Saved blocks stay, because they may be the only copy of some data.
-func ForgetRecord(varLib, resource string) error {
-	dir := Dir(varLib, resource)
-	if err := os.Remove(filepath.Join(dir, RecordFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	_ = os.Remove(dir) // This fails if there are saved blocks.
-	return nil
-}
-
 // File is a file of saved blocks.
 type File struct {
 	Path  string
@@ -112,6 +96,12 @@ func Files(dir string) (all []File, err error) {
 func NewFile(dir string, scrub uint64, node uint8) File {
 	now := time.Now()
 	return File{filepath.Join(dir, fmt.Sprintf(fileName, scrub, now.UnixNano(), node)), scrub, node, now}
+}
+
+// In returns the file as it is in another folder, to which a rename of the resource has moved it.
+func (f File) In(dir string) File {
+	f.Path = filepath.Join(dir, filepath.Base(f.Path))
+	return f
 }
 
 // Append puts blocks on stable storage. After an error the file must not be appended to again.

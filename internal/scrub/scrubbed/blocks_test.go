@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/scrub/mend"
 	"github.com/urbd/urbd/internal/stored"
 	"github.com/urbd/urbd/internal/stored/storedtest"
@@ -22,7 +23,7 @@ var blocks = []Block{
 // saved returns a file of all blocks, and its bytes.
 func saved(t *testing.T) (File, []byte) {
 	t.Helper()
-	f := NewFile(Dir(t.TempDir(), "r0"), 77, 3)
+	f := NewFile(kept.Scrubs.Path(t.TempDir(), "r0"), 77, 3)
 	for _, b := range blocks {
 		if err := f.Append(b); err != nil {
 			t.Fatal(err)

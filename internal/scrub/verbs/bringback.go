@@ -6,6 +6,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/internal/folders"
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/internal/scrub/rescued"
 	"github.com/urbd/urbd/internal/scrub/scrubbed"
@@ -13,7 +14,7 @@ import (
 
 // This file has what the command does with the blocks that the resync after a crash has saved.
 
-func (c *scrubCall) rescuedDir() string { return rescued.Dir(scrubbed.Dir(folders.VarLib, c.res.Name)) }
+func (c *scrubCall) rescuedDir() string { return kept.Resyncs.Path(folders.VarLib, c.res.Name) }
 
 // blockToBringBack finds the last saved copy of the block that --bring-back names. keep is the node behind --keep, or nil.
 func (c *scrubCall) blockToBringBack(keep *uint8) (o control.ScrubOptions, _ error) {

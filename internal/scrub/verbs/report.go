@@ -13,6 +13,7 @@ import (
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/cli/terminal"
 	"github.com/urbd/urbd/internal/folders"
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/internal/scrub/scrubbed"
 )
@@ -281,7 +282,7 @@ func (c *scrubCall) printErrand(s *control.Scrub) int {
 
 // listSaved lists the files of saved blocks on this node.
 func (c *scrubCall) listSaved() (failed error) {
-	files, err := scrubbed.Files(scrubbed.Dir(folders.VarLib, c.res.Name))
+	files, err := scrubbed.Files(kept.Scrubs.Path(folders.VarLib, c.res.Name))
 	if err != nil {
 		return err
 	}

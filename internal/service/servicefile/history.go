@@ -2,13 +2,11 @@ package servicefile
 
 import (
 	"cmp"
-	"errors"
-	"io/fs"
-	"os"
-	"path/filepath"
 	"slices"
 
+	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/folders"
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/stored"
 )
 
@@ -100,7 +98,7 @@ func (h History) End(s Stay, at int64, why string, isInferred bool) History {
 }
 
 // HistoryDir has the histories. Only tests change it.
-var HistoryDir = folders.VarLib + "/service-history"
+var HistoryDir = kept.History.Folder(folders.VarLib)
 
 var historyFile = stored.Kind{IsIndented: true, Next: "Remove it. The other nodes have the history too"}
 
@@ -108,7 +106,7 @@ type storedHistory struct {
 	Stays History `json:"stays"`
 }
 
-func historyPath(resource string) string { return filepath.Join(HistoryDir, resource+".json") }
+func historyPath(resource string) string { return kept.History.In(HistoryDir, resource) }
 
 // ReadHistory returns what this node knows of the history of a service.
 func ReadHistory(resource string) (History, error) {
@@ -126,8 +124,5 @@ func WriteHistory(resource string, h History) error {
 
 // RemoveHistory forgets the history of a service.
 func RemoveHistory(resource string) error {
-	if err := os.Remove(historyPath(resource)); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
+	return atomicfile.Remove(historyPath(resource))
 }

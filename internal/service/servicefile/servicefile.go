@@ -12,23 +12,21 @@ import (
 	"errors"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"strings"
 
 	"github.com/urbd/urbd/internal/folders"
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/stored"
 )
 
 // Dir has the files of the services, and RunDir has a folder for each promoter. Only tests change them.
 var (
-	Dir    = "/etc/urbd.d"
-	RunDir = folders.Run + "/service"
+	Dir    = folders.Etc
+	RunDir = kept.Promoter.Folder(folders.Run)
 )
 
-const suffix = ".service.json"
-
 // Path returns where the service of a resource is defined.
-func Path(resource string) string { return filepath.Join(Dir, resource+suffix) }
+func Path(resource string) string { return kept.Service.Path(Dir, resource) }
 
 // Exists reports whether the resource has a service on this node. A file that cannot be looked at counts as one.
 func Exists(resource string) bool {
@@ -38,11 +36,8 @@ func Exists(resource string) bool {
 
 // Resources returns the names of the resources that have a service on this node.
 func Resources() (names []string) {
-	entries, _ := os.ReadDir(Dir) // Without the folder there is no service.
-	for _, e := range entries {
-		if name, ok := strings.CutSuffix(e.Name(), suffix); ok {
-			names = append(names, name)
-		}
+	for _, f := range kept.Service.Find(Dir, "") {
+		names = append(names, f.Resource)
 	}
 	return names
 }

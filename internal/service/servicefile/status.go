@@ -7,11 +7,11 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/urbd/urbd/internal/stored"
-
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/internal/atomicfile"
+	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/stored"
 )
 
 // Now returns the time since the boot, by CLOCK_BOOTTIME. The daemon and all files in RunDir go by this clock.
@@ -66,7 +66,9 @@ const (
 func (s *Status) IsFresh() bool { return s != nil && Now()-s.At < statusLifetime }
 
 // RunPath returns the path of a file in the folder of a resource's promoter.
-func RunPath(resource, name string) string { return filepath.Join(RunDir, resource, name) }
+func RunPath(resource, name string) string {
+	return filepath.Join(kept.Promoter.In(RunDir, resource), name)
+}
 
 var runFile = stored.Kind{IsIndented: true, Next: "Remove it. It is written again when it is needed"}
 
@@ -74,8 +76,7 @@ var runFile = stored.Kind{IsIndented: true, Next: "Remove it. It is written agai
 func CheckRunFiles(resource string) []error {
 	_, errStatus := read[Status](runFile, RunPath(resource, "status.json"))
 	_, errMove := read[Move](runFile, RunPath(resource, "move.json"))
-	_, errHistory := ReadHistory(resource)
-	return stored.Refusals(errStatus, errMove, errHistory)
+	return stored.Refusals(errStatus, errMove)
 }
 
 // ReadStatus returns the last status of a promoter, or nil if there is none that can be read.

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/ondisk/lasthandlers"
 	"github.com/urbd/urbd/internal/ondisk/nohandler"
 )
@@ -83,7 +84,7 @@ func TestNoteOfAbsentHandler(t *testing.T) {
 		if got := nohandler.Holds(runDir, "r1", "before-resync-target"); got != (c.changed == "") {
 			t.Errorf("%+v: the note holds for a handler that was never configured: %v", c, got)
 		}
-		write(nohandler.RepairLock(runDir, "r1"), "")
+		write(kept.RepairLock.Path(runDir, "r1"), "")
 		if nohandler.Holds(runDir, "r1", "before-resync-target") {
 			t.Errorf("%+v: urbdadm is skipped while a split brain is repaired", c)
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/folders"
+	"github.com/urbd/urbd/internal/kept"
 )
 
 // runDir holds run-time state: among it, links that say which configuration file
@@ -17,10 +18,10 @@ var runDir = folders.Run
 // linkOf is the link to the configuration of a resource, or of a device as
 // handlers are told of it: minor-N.
 func linkOf(name string) string {
-	if strings.HasPrefix(name, "minor-") {
-		return filepath.Join(runDir, "drbd-"+name+".conf")
+	if minor, is := strings.CutPrefix(name, "minor-"); is {
+		return kept.MinorLink.Path(runDir, minor)
 	}
-	return filepath.Join(runDir, "drbd-resource-"+name+".conf")
+	return kept.ConfigLink.Path(runDir, name)
 }
 
 // register remembers the configuration file of resources that are brought up, so

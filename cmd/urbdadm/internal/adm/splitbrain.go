@@ -20,6 +20,7 @@ import (
 	"github.com/urbd/urbd/internal/cli/terminal"
 	"github.com/urbd/urbd/internal/folders"
 	"github.com/urbd/urbd/internal/health/machine"
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/pattern"
 	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/internal/remote"
@@ -28,8 +29,9 @@ import (
 	"github.com/urbd/urbd/replication/md"
 )
 
+var savedBlocksDir = kept.SplitBrain.Folder(folders.VarLib)
+
 const (
-	savedBlocksDir = folders.VarLib + "/split-brain"
 
 	// inHandlerEnv is set for the split-brain handler, whose program may run
 	// "urbdadm split-brain" to describe the situation. That must not run the handler again.
@@ -151,15 +153,18 @@ func (a *app) repairSplitBrain(t target) error {
 	if t.host.Name == keep || t.host.Is(keep) {
 		return failure("%s is this node. Run the command on the node that gives way, and name there the node whose data stay", keep)
 	}
-	kept := t
-	if kept.selectPeer(keep) != nil {
+	winner := t
+	if winner.selectPeer(keep) != nil {
 		return failure("'%s' is no peer of this node in %s. 'urbdadm split-brain %[2]s' names the nodes", keep, t.res.Name)
 	}
-	node.kept = kept.onlyK.Peer.Name
-	repair := &splitbrain.Repair{Node: node, Resource: t.res.Name, Self: t.host.Name, Kept: node.kept, KeptID: kept.onlyK.Peer.NodeID,
+	node.kept = winner.onlyK.Peer.Name
+	repair := &splitbrain.Repair{Node: node, Resource: t.res.Name, Self: t.host.Name, Kept: node.kept, KeptID: winner.onlyK.Peer.NodeID,
 		RunDir: runDir, SaveTo: dir, DryRun: a.opts.dryRun, Out: a.stdout}
+	if dir != savedBlocksDir {
+		repair.OnSaved = func(path string) { verb.NoteCopy(a.stderr, t.res.Name, path) }
+	}
 	for _, v := range t.disks() {
-		if theirs := kept.onlyK.Peer.Volume(v.VNR); theirs == nil || theirs.Diskless() {
+		if theirs := winner.onlyK.Peer.Volume(v.VNR); theirs == nil || theirs.Diskless() {
 			return failure("%s has no disk for volume %d: name a node of its side that has one", keep, v.VNR)
 		}
 		disk := splitbrain.Disk{Volume: v.VNR, Data: v.Disk, Meta: v.MetaDevice(), Placement: md.FlexExternal}
@@ -272,6 +277,9 @@ func (a *app) buildImage(blocks, image string) error {
 	if saved.Digest == "" && base == "" && !a.has("force") {
 		return splitbrain.RefuseInexact(blocks + " has no checksum of the volume, so nothing shows whether that has been written since the repair")
 	}
+	if f, fits := kept.SplitBrain.Parse(blocks); fits { // The name of the file has followed a rename, and its header has not.
+		saved.Resource = f.Resource
+	}
 	if base == "" {
 		if base, err = a.lowerDiskOf(saved.Header); err != nil {
 			return err
@@ -287,6 +295,7 @@ func (a *app) buildImage(blocks, image string) error {
 	if err != nil {
 		return failure("no image was built: %w", err)
 	}
+	verb.NoteCopy(a.stderr, saved.Resource, image)
 	if len(built.Rotten) > 0 {
 		fmt.Fprintf(a.stdout, "The image has damaged blocks: on %s, %v.\n", base, built.Rotten)
 	}

@@ -1,0 +1,88 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/urbd/urbd/control/node/internal/journal"
+	"github.com/urbd/urbd/internal/backup/unfinished"
+	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/ondisk/knowndisks"
+)
+
+// This file gives a resource its own files after the configuration has changed names while it was down. Only the first disk
+// that is attached tells of that. The resource has read its votes and records by then, so it begins again.
+
+// sortOutFiles looks at a disk that a command is about to attach, and closes it unless the attach may go on. isRenewed says
+// that another resource object has taken the place of r. The caller has the turn.
+func (r *resource) sortOutFiles(ctx context.Context, v *volume, o *openedDisk) (isRenewed bool, err error) {
+	if o.err != nil || o.admission == nil {
+		return false, nil
+	}
+	move, err := r.planMove(o.admission)
+	if move == nil && err == nil {
+		return false, nil
+	}
+	r.closeBacking(v, o.backing)
+	if err != nil {
+		return false, err
+	}
+	return true, r.renew(ctx, move)
+}
+
+// planMove returns what has to be done to the files, or nil.
+func (r *resource) planMove(a *knowndisks.Admission) (move func() error, _ error) {
+	n, name := r.n, r.name()
+	lasting := kept.Roots{kept.VarLib: n.cfg.VarLib} // urbdadm has just written the files in the run directory.
+	hasMinor := func(minor uint32) bool { return r.volumeByMinor(minor) != nil }
+	lacksMinor := func(minor uint32) bool { return !hasMinor(minor) }
+	switch {
+	case a.IsRecognised && r.isUnused() && n.find(a.Former) == nil && !slices.ContainsFunc(n.knownDisks.Minors(a.Former), lacksMinor):
+		if err := n.roots().CheckRename(a.Former, name); err != nil {
+			return nil, fmt.Errorf("%s has been renamed to %s, and has to come up under its old name first. %w", a.Former, name, err)
+		}
+		return func() error {
+			r.log.Info().Str("from", a.Former).Strs("steps", n.roots().StepsAfterRename(a.Former, name)).Msg("renamed in the configuration")
+			return lasting.Rename(a.Former, name, nil)
+		}, nil
+	case a.Former != "" && unfinished.IsNoted(n.cfg.VarLib, a.Former): // Only a volume has moved, or the minors have changed too.
+		return nil, fmt.Errorf("the disk was last attached to %s, whose restore has not ended, and %s would not know of that. "+
+			"Bring the disk up as it was configured, and repeat the restore first. 'urbdadm create-md' gives its data up", a.Former, name)
+	case a.IsNewcomer && r.isUnused() && !slices.ContainsFunc(n.knownDisks.Minors(name), hasMinor):
+		return func() error { return lasting.Vacate(name) }, nil
+	}
+	return nil, nil
+}
+
+// isUnused reports whether the resource has nothing but its configuration, as in the middle of "urbdadm up".
+func (r *resource) isUnused() bool {
+	if r.isPrimary() {
+		return false
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return !slices.ContainsFunc(r.volumes, func(v *volume) bool { return v.disk != nil || v.dev != nil }) &&
+		!slices.ContainsFunc(r.conns, func(c *connection) bool { return c.wanted })
+}
+
+// renew ends an unused resource, calls between, and makes the resource again as it was configured.
+func (r *resource) renew(ctx context.Context, between func() error) error {
+	n, k := r.n, r.record()
+	r.remove()
+	failed := between()
+	n.rereadKnownDisks()
+	all := n.loadRecords([]journal.Record{k})
+	if err := n.rebuildAll(context.WithoutCancel(ctx), all); err != nil {
+		return errors.Join(failed, err)
+	}
+	all[0].commitChange()
+	back, _ := all[0].recoveryState()
+	select {
+	case <-back:
+		return failed
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}

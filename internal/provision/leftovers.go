@@ -1,0 +1,102 @@
+package provision
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/urbd/urbd/internal/backup/farcopy"
+	"github.com/urbd/urbd/internal/kept"
+)
+
+// This file is about the data of a resource that a node has outside its disks.
+
+// leftovers are the paths of those data.
+type leftovers struct {
+	Blocks  []string // destroy --wipe overwrites and removes these.
+	Changed []string // A command has written blocks there, and somebody has changed or replaced the file since.
+	Backups []string // Folders of backups, which belong to the user.
+}
+
+func (a *agent) leftovers() *leftovers {
+	name, roots := a.job.Resource, kept.Usual()
+	l := &leftovers{Backups: roots.BackupFolders(name)}
+	if b := farcopy.Look(name); b != nil && b.Folder != "" && !slices.Contains(l.Backups, b.Folder) {
+		l.Backups = append(l.Backups, b.Folder)
+	}
+	for _, f := range roots.SavedBlocks(name) {
+		l.Blocks = append(l.Blocks, f.Path)
+	}
+	for _, c := range roots.Copies(name) {
+		if c.IsAsMade {
+			l.Blocks = append(l.Blocks, c.Path)
+		} else {
+			l.Changed = append(l.Changed, c.Path)
+		}
+	}
+	return l
+}
+
+// eraseBlocks wipes the saved blocks, or sets them aside and returns where they are.
+func (a *agent) eraseBlocks(wipe bool) (*leftovers, error) {
+	if wipe {
+		return nil, kept.Usual().Wipe(a.job.Resource)
+	}
+	paths, err := kept.Usual().SetBlocksAside(a.job.Resource)
+	return &leftovers{Blocks: paths}, err
+}
+
+// forgetFormerVolumes removes the files of the volumes that neither the configuration nor the daemon has any more.
+func (a *agent) forgetFormerVolumes() error {
+	d, err := a.definition()
+	if err != nil {
+		return err
+	}
+	r, err := a.state()
+	if err != nil || r == nil {
+		return err
+	}
+	var volumes []int
+	for _, v := range cmp.Or(d.host(a.survey.Name), &host{}).Volumes {
+		volumes = append(volumes, v.Number)
+	}
+	for i := range r.Devices {
+		volumes = append(volumes, int(r.Devices[i].Volume))
+	}
+	return kept.Usual().ForgetVolumesBut(a.job.Resource, volumes)
+}
+
+// showPlan says what destroy would do with them. l is nil for a node that cannot tell.
+func (l *leftovers) showPlan(w io.Writer, wipe bool) {
+	if l == nil {
+		fmt.Fprintln(w, "  Leave the blocks that scrubs and split brains have saved in /var/lib/urbd. The release of this node cannot wipe them, so delete them yourself.")
+		return
+	}
+	for _, path := range l.Blocks {
+		if wipe {
+			fmt.Fprintf(w, "  Overwrite and remove the saved blocks in %s.\n", path)
+		} else {
+			fmt.Fprintf(w, "  Keep the saved blocks in %s.\n", path)
+		}
+	}
+	for _, path := range l.Changed {
+		fmt.Fprintf(w, "  Keep %s, which has changed since urbd wrote blocks of the volume to it.\n", path)
+	}
+	for _, place := range l.Backups {
+		fmt.Fprintf(w, "  Keep the backups in %s.\n", place)
+	}
+}
+
+// showLeft names what a node still has. l may be nil.
+func (l *leftovers) showLeft(w io.Writer, node string) {
+	if l == nil {
+		return
+	}
+	for _, path := range slices.Concat(l.Blocks, l.Changed) {
+		fmt.Fprintf(w, "%s still has blocks of the volume in %s. Delete them when you no longer need them.\n", node, path)
+	}
+	for _, place := range l.Backups {
+		fmt.Fprintf(w, "The backups that %s has made in %s stay.\n", node, place)
+	}
+}
