@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/replication/internal/session"
 	"github.com/urbd/urbd/replication/internal/twopc"
 	"github.com/urbd/urbd/replication/state"
@@ -25,9 +26,10 @@ type Connection struct {
 	told              state.Role // The role that we told the peer when we connected. The peer's handshake uses it.
 	version           uint32
 	features          uint32
-	resolve           bool // This end has RESOLVE_CONFLICTS.
-	running           bool // The shell is working on the connection: from ConnStart until EvConnDown.
-	wasOnlyConnection bool // This was the only connection when it was started.
+	release           release.Level // The level of the peer's release, or 0 if the peer is DRBD.
+	resolve           bool          // This end has RESOLVE_CONFLICTS.
+	running           bool          // The shell is working on the connection: from ConnStart until EvConnDown.
+	wasOnlyConnection bool          // This was the only connection when it was started.
 
 	// session is that of the present connection, or of the last one. Work that must end with a connection holds its
 	// session, and asks whether that has ended.

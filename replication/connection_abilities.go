@@ -1,10 +1,13 @@
 package replication
 
-import "github.com/urbd/urbd/transport/wire"
+import (
+	"github.com/urbd/urbd/internal/release"
+	"github.com/urbd/urbd/transport/wire"
+)
 
-// This file names what a peer can do and what it needs. All of that follows from the protocol level and the
-// features that were agreed on when the connection came up. The rest of the core asks for an ability by its
-// name, and does not compare levels or ask which program the peer runs.
+// This file names what a peer can do and what it needs. All of that follows from DRBD's protocol level and
+// features, which were agreed on when the connection came up, and from the level of the peer's release. The rest of
+// the core asks for an ability by its name, and does not compare levels or ask which program the peer runs.
 
 // These abilities come with DRBD 9's dialect.
 
@@ -60,10 +63,17 @@ func (n *Connection) knowsFlushRequests() bool { return n.version >= 123 }
 // generations. The number that we announce must then be true.
 func (n *Connection) comparesDirtyBits() bool { return n.version >= 124 }
 
-// Only urbd has these abilities.
+// Only urbd has these abilities. A new one is a comparison with the level of the first release that has it.
 
-// peerIsUrbd reports whether the peer is urbd. Only the abilities in this file ask that.
-func (n *Connection) peerIsUrbd() bool { return n.has(wire.FFStanding) }
+// runsUrbd reports whether the peer is urbd, in whichever dialect. Only the abilities in this file ask that.
+func (n *Connection) runsUrbd() bool { return n.release >= release.Oldest }
+
+// peerIsUrbd reports whether the peer is urbd, and speaks DRBD 9's dialect. In 8.4's dialect two nodes of urbd follow
+// the rules of DRBD, with a few additions that ask runsUrbd. Only the abilities in this file ask that.
+func (n *Connection) peerIsUrbd() bool { return n.runsUrbd() && n.speaksDRBD9() }
+
+// onlyCarriesVotes reports whether one end of the connection is a witness, which has nothing to do with disks.
+func (n *Connection) onlyCarriesVotes() bool { return n.net.Witness || n.c.cfg.OnlyVotes }
 
 // sendsStandings reports whether the peer tells us its standing in a cluster and echoes ours, so that we know
 // its stamp and can wait for its answer.
@@ -93,7 +103,7 @@ func (n *Connection) endsIntroduction() bool { return n.peerIsUrbd() }
 func (n *Connection) tellsOfNewDisks() bool { return n.peerIsUrbd() && n.c.isCluster() }
 
 // knowsSums reports whether the peer waits for a disk that has to give up its checksums, and says what size it needs.
-func (n *Connection) knowsSums() bool { return n.has(wire.FFSums) }
+func (n *Connection) knowsSums() bool { return n.runsUrbd() && !n.onlyCarriesVotes() }
 
 // echoesVerifyIDs reports whether the peer's refusal of a verify request carries that request's block id at every level.
 func (n *Connection) echoesVerifyIDs() bool { return n.peerIsUrbd() }
@@ -112,53 +122,56 @@ func (n *Connection) storesPledges() bool { return n.peerIsUrbd() }
 func (n *Connection) answersPingsPromptly() bool { return n.peerIsUrbd() }
 
 // announcesAbsence reports whether the peer knows P_ABSENCE.
-func (n *Connection) announcesAbsence() bool { return n.speaksDRBD9() && n.peerIsUrbd() }
+func (n *Connection) announcesAbsence() bool { return n.peerIsUrbd() }
 
-// keepsRecords reports whether the peer knows P_VOTE.
-func (n *Connection) keepsRecords() bool { return n.c.cfg.KeepsVotes && n.has(wire.FFRecord) }
+// keepsRecords reports whether the nodes exchange P_VOTE, and store how far each other's votes and disks have got.
+func (n *Connection) keepsRecords() bool { return n.c.cfg.KeepsVotes && n.peerIsUrbd() }
 
 // comparesTallies reports whether the peer knows P_TALLY.
-func (n *Connection) comparesTallies() bool { return n.speaksDRBD9() && n.has(wire.FFTally) }
+func (n *Connection) comparesTallies() bool { return n.peerIsUrbd() }
 
-// storesSightings reports whether the peer stores how far our vote and our disk have got. Its P_VOTE has counters then,
-// and its P_TALLY has flags.
-func (n *Connection) storesSightings() bool { return n.has(wire.FFCounters) }
-
-// knowsDrawnGenerations reports whether the peer recognises a generation from lostdisk.Drawn. The
-// feature bit of the tally also stands for this ability.
-func (n *Connection) knowsDrawnGenerations() bool { return n.comparesTallies() }
+// knowsDrawnGenerations reports whether the peer recognises a generation from lostdisk.Drawn.
+func (n *Connection) knowsDrawnGenerations() bool { return n.peerIsUrbd() }
 
 // tellsOfDisksLeftBehind reports whether the peer sets wire.StateLeftBehind, and waits for it.
-func (n *Connection) tellsOfDisksLeftBehind() bool { return n.has(wire.FFLeftBehind) }
+func (n *Connection) tellsOfDisksLeftBehind() bool { return n.peerIsUrbd() }
 
 // keepsFindings reports whether the peer keeps what a verify finds out of its bitmap, and knows P_FOUND and P_RS_KEPT.
-func (n *Connection) keepsFindings() bool { return n.has(wire.FFFindings) }
+func (n *Connection) keepsFindings() bool { return n.runsUrbd() }
 
 // verifiesRanges reports whether a request of a verify may cover several blocks; see verify_ranges.go.
-func (n *Connection) verifiesRanges() bool { return n.has(wire.FFRanges) }
+func (n *Connection) verifiesRanges() bool { return n.runsUrbd() }
 
-// toleratesStandIn reports whether the peer may be asked for another digest than the configured CRC; see resync_crc.go. urbd 0.4
-// takes such a request for an ordinary one. A kernel logs a failed assertion if a digest has another length.
-func (n *Connection) toleratesStandIn() bool { return n.keepsFindings() }
+// toleratesStandIn reports whether the peer may be asked for another digest than the configured CRC; see resync_crc.go.
+// A kernel logs a failed assertion if a digest has another length.
+func (n *Connection) toleratesStandIn() bool { return n.runsUrbd() }
 
 // tellsGuesses reports whether the peer knows P_RS_GUESSED; see resync_guesses.go.
-func (n *Connection) tellsGuesses() bool { return n.has(wire.FFGuesses) }
+func (n *Connection) tellsGuesses() bool { return n.runsUrbd() }
+
+// splitsRequests reports whether a source may answer a resync request with P_RS_SPLIT.
+func (n *Connection) splitsRequests() bool { return n.peerIsUrbd() && n.has(wire.FFThinResync) }
 
 // takesOffersOfCopies reports whether a source that cannot read a block may be offered the target's copy; see
-// resync_stored_sum.go. The feature bit of the guesses also stands for this ability.
-func (n *Connection) takesOffersOfCopies() bool {
-	return n.tellsGuesses() && n.keepsFindings() && n.has(wire.FFThinResync|wire.FFSplit)
-}
+// resync_stored_sum.go.
+func (n *Connection) takesOffersOfCopies() bool { return n.splitsRequests() }
 
 // answersLooks reports whether the peer knows P_LOOK, so that a bad sector can be mended beside it. As the target of a
 // resync, such a peer also asks again for a block that we could not read.
-func (n *Connection) answersLooks() bool { return n.has(wire.FFLooks) }
+func (n *Connection) answersLooks() bool { return n.peerIsUrbd() && !n.onlyCarriesVotes() }
+
+// TradesNotes reports whether P_NOTE passes between us and a peer. A witness has no part in that, because notes tell of a site's affairs.
+func (c *Core) TradesNotes(node uint8) bool {
+	n := c.connOf(node)
+	return n != nil && n.answersLooks()
+}
 
 // takesWriteIntents reports whether the peer knows P_WRITE_INTENT, and has a use for it. The Secondary of a pair does not
 // put the writes of a Primary with a disk into its activity log.
-func (n *Connection) takesWriteIntents() bool {
-	return n.c.isCluster() && n.speaksDRBD9() && n.has(wire.FFWriteIntent)
-}
+func (n *Connection) takesWriteIntents() bool { return n.c.isCluster() && n.knowsWriteIntents() }
+
+// knowsWriteIntents reports whether the peer may send P_WRITE_INTENT.
+func (n *Connection) knowsWriteIntents() bool { return n.peerIsUrbd() && !n.onlyCarriesVotes() }
 
 // A kernel has these needs and habits.
 

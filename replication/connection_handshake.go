@@ -20,11 +20,11 @@ func (c *Core) onConnUp(ev *Event) {
 	if n == nil || n.state != state.Connecting || n.want != state.Connecting {
 		return // We have already told the shell to drop the connection.
 	}
-	n.version, n.features, n.resolve, n.told = ev.Version, ev.Features, ev.Resolve, c.role
+	n.version, n.features, n.release, n.resolve, n.told = ev.Version, ev.Features, ev.Release, ev.Resolve, c.role
 	n.session = session.Begin(c.now)
 	n.in.reset()
 	n.eachPeerDevice(func(p *PeerDevice) { p.connected() })
-	if n.refusesWitnessWithoutVote() || n.refusesThirdNode84() {
+	if n.refusesThirdNode84() {
 		return
 	}
 	if !n.allowsCluster() && !c.becomePair() {

@@ -18,12 +18,6 @@ import (
 // A witness that has been taken over can still lie with its vote. While the servers are connected with each other, they
 // need no vote and take no news from it. While they are apart, nobody can check what it says of the other server.
 
-// IsWitness reports whether the peer with that node-id is a witness.
-func (c *Core) IsWitness(node uint8) bool {
-	n := c.connOf(node)
-	return n != nil && n.net.Witness
-}
-
 // witnesses returns the peers that are witnesses.
 func (c *Core) witnesses() (set nodes.Set) {
 	for _, n := range c.connections() {
@@ -32,16 +26,6 @@ func (c *Core) witnesses() (set nodes.Set) {
 		}
 	}
 	return set
-}
-
-// refusesWitnessWithoutVote gives up a new connection to a witness that offers less than this release does, and reports
-// whether it did. Such a peer would end the record, or be taken for a kernel and believed.
-func (n *Connection) refusesWitnessWithoutVote() bool {
-	if !n.net.Witness || n.speaksDRBD9() && n.sendsStandings() && n.has(wire.FFRecord) && n.storesSightings() {
-		return false
-	}
-	n.giveUp(state.CauseProtocolError, "the witness does not offer to store votes")
-	return true
 }
 
 // screenWitness reports whether a packet of a witness is to be handled, and blanks the fields that are not believed. It

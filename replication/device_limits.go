@@ -46,9 +46,8 @@ func (d *Device) blockInUse() uint32 {
 	return 0
 }
 
-// largestZeroes is the size of the largest write of zeroes that a block device announces, in bytes. The core takes more,
-// but urbd 0.4 does not, and may take the device over after a downgrade. The kernel submits the parts of a larger range
-// together, so they do not wait for each other.
+// largestZeroes is the size of the largest write of zeroes that a block device announces, in bytes. The kernel submits
+// the parts of a larger range together, so they do not wait for each other.
 const largestZeroes = wire.MaxBioSize
 
 // shownRanges sets the limits for discards and writes of zeroes.

@@ -114,7 +114,7 @@ func (c *Core) peerReadFailed(r *peerReq) {
 
 // goesPastBadSectors reports whether the target of a resync request asks again for what we could not read.
 func (r *peerReq) goesPastBadSectors() bool {
-	return !r.orphan && r.p.conn.usable() && r.p.conn.answersLooks() && r.p.splits()
+	return !r.orphan && r.p.conn.usable() && r.p.conn.answersLooks() && r.p.conn.splitsRequests()
 }
 
 // everyOtherPiece makes the target of a P_RS_SPLIT ask for each piece by itself.

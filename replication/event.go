@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/replication/look"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
@@ -21,7 +22,7 @@ const (
 	EvMetaDone                // ID, Errno. A MetaIO has ended.
 	EvPacket                  // Conn, Stream, Packet, Buf. A packet has arrived. Its bulk payload, if any, is in Buf.
 	EvSent                    // ID. TCP has taken an Outbound that has an ID, so its buffer is free again.
-	EvConnUp                  // Conn, Version, Features, Resolve. Both streams are up, the features are agreed, and the peer is authenticated.
+	EvConnUp                  // Conn, Version, Features, Release, Resolve. Both streams are up, the features are agreed, and the peer is authenticated.
 	EvConnDown                // Conn, Down, Cause, Why. Both streams are closed, and have no I/O in flight.
 	EvCommand                 // Cmd. A command has been given.
 	EvHandlerDone             // ID, Errno (the exit code). A Handler has ended.
@@ -102,7 +103,8 @@ type Event struct {
 	Packet   *wire.Packet
 	Version  uint32
 	Features uint32
-	Resolve  bool // This side accepted the control stream, and so has RESOLVE_CONFLICTS.
+	Release  release.Level // The level of the peer's release, or 0 if the peer is DRBD.
+	Resolve  bool          // This side accepted the control stream, and so has RESOLVE_CONFLICTS.
 	Down     Down
 	Cause    state.Cause
 	Why      string

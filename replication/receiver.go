@@ -140,7 +140,7 @@ func (c *Core) handlePacket(ev *Event) {
 		handler = (*Core).onLook
 	} else if code == wire.PLookReply && n.answersLooks() {
 		handler = (*Core).onLookReply
-	} else if code == wire.PWriteIntent && n.has(wire.FFWriteIntent) {
+	} else if code == wire.PWriteIntent && n.knowsWriteIntents() {
 		handler = (*Core).onWriteIntent
 	}
 	if handler == nil {

@@ -50,7 +50,7 @@ type sightings struct {
 }
 
 // tallyBody is the body of a P_TALLY: the sender's own sighting, and then its last sighting of the receiver. Four
-// bytes of flags follow if both nodes store sightings.
+// bytes of flags follow.
 type tallyBody [tallyFlagsAt + 4]byte
 
 const (
@@ -59,14 +59,6 @@ const (
 
 	tallyIsIntact = 1 // The sender has not found its own disk rolled back: see record_rollback.go.
 )
-
-// tallySize returns the size of a P_TALLY on this connection.
-func (n *Connection) tallySize() int {
-	if n.storesSightings() {
-		return len(tallyBody{})
-	}
-	return tallyFlagsAt
-}
 
 // theirSighting returns the last known tally of the peer's disk.
 func (p *PeerDevice) theirSighting() *sighting {
@@ -126,7 +118,7 @@ func (p *PeerDevice) sendTally() {
 		return
 	}
 	d, s := p.dev, &p.sightings
-	d.seen.isActive = d.seen.isActive || p.conn.storesSightings()
+	d.seen.isActive = d.seen.isActive || p.conn.keepsRecords()
 	if d.store.IsOpen() && d.store.Name() == 0 {
 		d.store.BeginTally(d.c.random())
 	}
@@ -143,7 +135,7 @@ func (p *PeerDevice) sendTally() {
 	s.ours.add(own)
 	p.sentTally = body
 	k := &p.sendOn(wire.Data, wire.PTally).Packet
-	k.Bytes = p.sentTally[:p.conn.tallySize()] // A write allocates nothing. A later tally may replace this one before the shell reads it.
+	k.Bytes = p.sentTally[:] // A write allocates nothing. A later tally may replace this one before the shell reads it.
 	if !p.established() {
 		k.Bytes = slices.Clone(k.Bytes)
 	}
@@ -152,7 +144,7 @@ func (p *PeerDevice) sendTally() {
 // onTally takes a P_TALLY. The first one of a connection comes before the peer's first P_STATE, so nothing has
 // been decided yet on the word of a disk that was set back.
 func (c *Core) onTally(n *Connection, p *PeerDevice, ev *Event) error {
-	if p == nil || !n.comparesTallies() || len(ev.Packet.Bytes) != n.tallySize() {
+	if p == nil || !n.comparesTallies() || len(ev.Packet.Bytes) != len(tallyBody{}) {
 		return errors.New("it was not agreed on, or is of no volume")
 	}
 	d, s := p.dev, &p.sightings
@@ -160,7 +152,7 @@ func (c *Core) onTally(n *Connection, p *PeerDevice, ev *Event) error {
 	if !p.introduced {
 		p.sendTally() // The peer must hear the tally that we remember of its disk before its new tally replaces that memory.
 	}
-	s.isIntact = n.storesSightings() && ev.Packet.Bytes[tallyFlagsAt]&tallyIsIntact != 0
+	s.isIntact = ev.Packet.Bytes[tallyFlagsAt]&tallyIsIntact != 0
 	s.ours.add(ours)
 	ours = p.sightingOfUs(ours)
 	if theirs.Disk != 0 && theirs.Disk != p.theirSighting().Disk {

@@ -99,7 +99,7 @@ func (d *Device) recordObstacle() string {
 		case p.conn.net.Protocol != ProtocolC:
 			return "a connection does not use protocol C"
 		case p.established() && p.conn.usable() && !p.conn.keepsRecords():
-			return "a peer runs kernel DRBD or an older urbd"
+			return "a peer runs kernel DRBD, or speaks the protocol of DRBD 8.4"
 		}
 	}
 	return ""
@@ -347,9 +347,6 @@ func (p *PeerDevice) sendReport(stream wire.Stream) {
 	}
 	report := d.ledger.rules.ReportTo(int(p.conn.peer))
 	report.Ticks = d.seen.ticks
-	if !p.conn.storesSightings() {
-		report.DropCounters()
-	}
 	if p.conn.net.Witness && !d.ledger.asksWitness {
 		report.Ask = 0
 	}
@@ -365,7 +362,7 @@ func (p *PeerDevice) sendReport(stream wire.Stream) {
 // the echo of a counter: the peer has told that counter on this very connection, so it cannot be behind it.
 func (p *PeerDevice) isWorthTelling(report record.Report) bool {
 	sent := &p.exchange().reports.sent
-	if p.conn.net.Witness || p.dev.c.cfg.OnlyVotes {
+	if p.conn.onlyCarriesVotes() {
 		report.Seen = sent.Seen
 	}
 	return report != *sent

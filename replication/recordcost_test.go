@@ -3,6 +3,7 @@ package replication
 import (
 	"testing"
 
+	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/transport/wire"
 )
 
@@ -12,7 +13,6 @@ const noClient = -1
 // newRecordedPrimary connects three cores with "quorum majority", and promotes the first. The node with the id client
 // has no disk.
 func newRecordedPrimary(t *testing.T, client int, cache bool) *twin {
-	const features = wire.Features84 | wire.FF2PCV2 | wire.FFStanding | wire.FFRecord | wire.FFTally | wire.FFLeftBehind | wire.FFCounters
 	all := [3]*twin{{now: 1e9}, {now: 1e9}, {now: 1e9}}
 	peersOf := [3][]int{{1, 2}, {0, 2}, {0, 1}}
 	settle := func() {
@@ -45,7 +45,7 @@ func newRecordedPrimary(t *testing.T, client int, cache bool) *twin {
 	settle()
 	for id, x := range all {
 		for conn, peer := range peersOf[id] {
-			x.add(Event{Kind: EvConnUp, Conn: ConnIndex(conn), Version: 124, Features: features, Resolve: id < peer}, wire.Packet{})
+			x.add(Event{Kind: EvConnUp, Conn: ConnIndex(conn), Version: 124, Features: wire.FeaturesOfUrbd, Release: release.Current, Resolve: id < peer}, wire.Packet{})
 		}
 	}
 	settle()

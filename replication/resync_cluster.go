@@ -120,7 +120,7 @@ func (p *PeerDevice) sendOffer() {
 }
 
 // resumesFirstResync reports whether the peer's disk of day 0 is in the middle of a resync that we have offered to
-// it. A peer without tallies does not name its disk. The peer's dirty bits are then the only sign that the disk is
+// it. A kernel has no tally, and so does not name its disk. The peer's dirty bits are then the only sign that the disk is
 // still the same.
 //
 // Any other disk of day 0 is offered every block that was ever written. All such disks have one generation, so we may

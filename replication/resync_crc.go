@@ -15,7 +15,7 @@ import (
 //
 //   - The target of a resync sends a digest by standIn to an urbd, and asks a kernel for the blocks themselves. A source
 //     always computes standIn. Digests of two algorithms differ in length, so the block is sent if either node has a CRC.
-//   - VerifyS asks an urbd for standIn by the id of its request. A kernel and urbd 0.4 answer with the CRC. If that
+//   - VerifyS asks an urbd for standIn by the id of its request. A kernel answers with the CRC. If that
 //     equals ours, VerifyS fetches the peer's block, and compares again by standIn.
 
 // standIn is the algorithm that takes the place of a CRC.

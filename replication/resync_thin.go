@@ -20,7 +20,7 @@ import (
 // holds the range against writes from before the look until the answer is queued, exactly as for data.
 // So a later write follows the answer in the data stream, and the target does both in that order.
 //
-// Between nodes that have FFSplit the target asks for 1 MiB at a time while the answers are zeroes. If
+// Between nodes of urbd the target asks for 1 MiB at a time while the answers are zeroes. If
 // such a range has data, or a smaller range has few, the source answers P_RS_SPLIT. That answer changes
 // no bit and no block. It cancels the request, and advises the target how to ask for the range in parts.
 
@@ -38,13 +38,10 @@ func (p *PeerDevice) asksThin(bytes uint32) bool {
 	return bytes == p.thinSize() || p.dev.limits.Thin && p.conn.has(wire.FFThinResync)
 }
 
-// splits reports whether the nodes have agreed on the features that let a source answer with P_RS_SPLIT.
-func (p *PeerDevice) splits() bool { return p.conn.has(wire.FFThinResync | wire.FFSplit) }
-
 // requestSize is the size of the largest request that we make now, in bytes. zero says that the source
 // has just found zeroes in the range.
 func (p *PeerDevice) requestSize(zero bool) uint32 {
-	if s := p.rs; s.IsAutomatic() && p.dev.limits.Thin && p.splits() && !s.IsByChecksum() {
+	if s := p.rs; s.IsAutomatic() && p.dev.limits.Thin && p.conn.splitsRequests() && !s.IsByChecksum() {
 		if zero || s.ExpectsZeroes() {
 			return largeRequest
 		}
@@ -53,7 +50,7 @@ func (p *PeerDevice) requestSize(zero bool) uint32 {
 	size := p.thinSize()
 	if size == 0 {
 		size = p.dataRequestSize()
-	} else if p.splits() {
+	} else if p.conn.splitsRequests() {
 		size = min(size, rsRequest) // The source would split a larger request with data again and again.
 	}
 	return min(size, p.peerMax)
@@ -63,7 +60,7 @@ func (p *PeerDevice) requestSize(zero bool) uint32 {
 func (c *Core) onRSSplit(n *Connection, p *PeerDevice, ev *Event) error {
 	k := ev.Packet
 	r := p.takeRequest(k.Sector, k.Size)
-	if r == nil || !p.splits() {
+	if r == nil || !p.conn.splitsRequests() {
 		return fmt.Errorf("no resync request for sector %d, %d bytes", k.Sector, k.Size)
 	}
 	if r.isStale() {
@@ -88,7 +85,7 @@ func (c *Core) onRSSplit(n *Connection, p *PeerDevice, ev *Event) error {
 // worthSplitting reports whether a thin request is answered by P_RS_SPLIT. filled has a bit for each piece of the
 // range that has data.
 func (r *peerReq) worthSplitting(filled uint64) bool {
-	if !r.thin || !r.p.splits() || filled == 0 {
+	if !r.thin || !r.p.conn.splitsRequests() || filled == 0 {
 		return false
 	}
 	return r.bytes > rsRequest || uint32(bits.OnesCount64(filled))*PieceSize(r.bytes) <= r.bytes/4

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/replication/internal/syncrate"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
@@ -13,7 +14,10 @@ import (
 // thin gives the rig's node the shell and the peer that a daemon of today has.
 func (r *rig) thin() {
 	r.d().limits.Thin = true
-	r.n().features |= wire.FFSplit
+	r.n().release, r.n().version = release.Current, 118 // The first level with P_RS_SPLIT.
+	if r.p().repl == state.SyncTarget {
+		r.p().peerRepl = uint8(state.SyncSource) // At that level a source says that it has begun.
+	}
 }
 
 // answerRequests plays the source: it answers each resync request from r.sent[from] on, also those that

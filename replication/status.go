@@ -69,16 +69,16 @@ type DeviceStatus struct {
 
 // ConnStatus is a connection in a Status.
 type ConnStatus struct {
-	Index      ConnIndex
-	Peer       uint8
-	State      state.Conn
-	Role       state.Role
-	Version    uint32
-	Features   uint32
-	Congested  bool
-	APInFlight uint64 // sectors
-	RSInFlight uint64
-	Devices    []PeerDeviceStatus
+	Index        ConnIndex
+	Peer         uint8
+	State        state.Conn
+	Role         state.Role
+	Version      uint32
+	AnswersLooks bool // The peer takes part in scrubs and mends.
+	Congested    bool
+	APInFlight   uint64 // sectors
+	RSInFlight   uint64
+	Devices      []PeerDeviceStatus
 
 	MetAsPrimary bool // The peer was Primary in its last handshake, which has not led to a connection.
 }
@@ -272,7 +272,7 @@ func (n *Connection) status() ConnStatus {
 	s := ConnStatus{Index: n.idx, Peer: n.peer, MetAsPrimary: n.metAsPrimary}
 	s.show(n.object())
 	if n.usable() {
-		s.Version, s.Features = n.version, n.features
+		s.Version, s.AnswersLooks = n.version, n.answersLooks()
 	}
 	n.eachPeerDevice(func(p *PeerDevice) {
 		s.Devices = append(s.Devices, p.status())

@@ -135,7 +135,7 @@ type ConnectionFacts struct {
 	SecretIsUntried bool `nla:"15,secret_is_untried"`
 	// MetAsPrimary says that the peer was Primary in its last handshake, which has not led to a connection.
 	MetAsPrimary bool `nla:"16,met_as_primary"`
-	// LacksScrubs says that the peer is connected, and is kernel DRBD or an urbd that takes no part in a scrub.
+	// LacksScrubs says that the peer is connected, and takes no part in a scrub, as kernel DRBD does.
 	LacksScrubs bool `nla:"17,lacks_scrubs"`
 	// PrimaryReturns says that the peer has lately announced an upgrade as a Primary, and is not Primary again yet.
 	PrimaryReturns bool `nla:"24,primary_returns"`

@@ -182,18 +182,9 @@ func (r *resource) peers() engine.Peers {
 	return &peerDialer{&bind.TCP{Options: transport.Options{Lock: true}}, r}
 }
 
-// features returns the feature flags that this node offers a peer.
-func (r *resource) features(p *dialPlan) uint32 {
-	all := uint32(wire.Features84 | wire.FF2PCV2 | wire.FFStanding | wire.FFSplit | wire.FFTally | wire.FFLeftBehind | wire.FFFindings | wire.FFRanges | wire.FFLooks)
-	all |= wire.FFWriteIntent
-	all |= wire.FFSums | wire.FFGuesses
-	if r.n.keepsVotes() {
-		all |= wire.FFRecord | wire.FFCounters
-	}
-	if p.connections > 1 || os.Getenv("URBD_PAIR_LEVEL") != "101" || r.status().Cluster {
-		return all
-	}
-	return all | wire.FFPair
+// prefersLevel101 reports whether the resource is a plain pair that the environment holds back at DRBD 8.4's dialect.
+func (r *resource) prefersLevel101(p *dialPlan) bool {
+	return p.connections <= 1 && os.Getenv("URBD_PAIR_LEVEL") == "101" && !r.status().Cluster
 }
 
 // dialParams translates a plan into the parameters of the transport.
@@ -210,7 +201,7 @@ func (r *resource) dialParams(peer uint8, p *dialPlan) tcp.Params {
 		ConnectInt: time.Duration(net.ConnectInt) * time.Second, PingTimeo: tenth(net.PingTimeo), SockCheckTimeo: tenth(net.SockCheckTimeo),
 		CramAlg: net.CRAMHMACAlg, Secret: net.SharedSecret, AnySecret: p.anySecret, Roams: p.roams, TLS: tls, Encryption: p.encryption(),
 		NodeID: p.node, PeerNodeID: peer, Connections: p.connections,
-		MinVersion: 100, MaxVersion: 124, Features: r.features(p),
+		MinVersion: 100, MaxVersion: 124, Features: wire.FeaturesOfUrbd, PrefersLevel101: r.prefersLevel101(p),
 		Sndbuf: int(net.SndbufSize), Rcvbuf: int(net.RcvbufSize),
 		Trouble: func(err error) { r.noteWhyNotConnected(peer, bind.CauseOf(err), err.Error()) },
 		Log:     r.log.With().EmbedObject(r.peerFields(uint32(peer))).Logger(),

@@ -77,7 +77,7 @@ func (r *resource) examine(used map[uint32]bool) control.Resource {
 	for i := range s.Conns {
 		if c := out.Connection(uint32(s.Conns[i].Peer)); c != nil {
 			c.Facts.MetAsPrimary = s.Conns[i].MetAsPrimary
-			c.Facts.LacksScrubs = c.Info.State == genl.Connected && s.Conns[i].Features&wire.FFLooks == 0
+			c.Facts.LacksScrubs = c.Info.State == genl.Connected && !s.Conns[i].AnswersLooks
 			addLastVerifies(c, &s.Conns[i])
 		}
 	}

@@ -137,7 +137,7 @@ type connection struct {
 	// absentAt is the time since boot at which the previous daemon ended, if this peer was not connected then. It is 0
 	// if the peer was connected.
 	absentAt time.Duration
-	// anySecret is true for a connection with a secret that urbd 0.4 has made, and has not checked. The peer may have
+	// anySecret is true for a connection with a secret that the journal says was never checked. The peer may have
 	// another secret, and an upgrade must not part the nodes. It lasts until the options of the secret change.
 	anySecret bool
 }

@@ -19,7 +19,6 @@ import (
 	"github.com/urbd/urbd/replication/engine"
 	"github.com/urbd/urbd/replication/look"
 	"github.com/urbd/urbd/replication/state"
-	"github.com/urbd/urbd/transport/wire"
 )
 
 // This file connects a resource with the keeper of its scrubs.
@@ -128,8 +127,8 @@ func (x scrubbedResource) View() scrub.View {
 	for _, c := range s.Conns {
 		if c.State == state.Connected {
 			v.Connected |= 1 << c.Peer
-			v.Able |= bit(c.Features&wire.FFLooks != 0) << c.Peer
-			v.KnowSpans |= bit(c.Features&wire.FFSums != 0) << c.Peer
+			v.Able |= bit(c.AnswersLooks) << c.Peer
+			v.KnowSpans |= bit(c.AnswersLooks) << c.Peer
 			v.Primaries |= bit(c.Role == state.Primary) << c.Peer
 		}
 	}

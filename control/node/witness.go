@@ -108,7 +108,7 @@ func (r *resource) tellWitnesses() {
 
 // witnessParams returns how the witness of a plan is reached.
 func (r *resource) witnessParams(peer uint8, plan *dialPlan) (p link.Params, err error) {
-	p = link.Params{Features: r.features(plan), Path: plan.paths[0]}
+	p = link.Params{Path: plan.paths[0]}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	i := slices.IndexFunc(r.conns, func(c *connection) bool { return c.peer == uint32(peer) })
@@ -161,5 +161,5 @@ func (r *resource) dialWitness(ctx context.Context, peer uint8, d *dialing) (*en
 	d.witness = l
 	r.mu.Unlock()
 	r.tellWitnesses() // The resource may have changed meanwhile.
-	return &engine.Streams{Data: l.Data, Control: l.Control, Version: link.Version, Features: l.Features}, nil
+	return &engine.Streams{Data: l.Data, Control: l.Control, Version: link.Version, Features: wire.FeaturesOfUrbd, Release: l.Release}, nil
 }

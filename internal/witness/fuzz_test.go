@@ -145,8 +145,8 @@ func converse(c net.Conn) {
 		step(replication.Event{Kind: replication.EvCommand, Cmd: &cmd})
 		core.Ready()
 	}
-	step(replication.Event{Kind: replication.EvConnUp, Version: level.Version, Features: level.Features})
-	ours := session{level: level}
+	step(replication.Event{Kind: replication.EvConnUp, Version: level.Version, Features: level.Features, Release: link.Ours.Release})
+	ours := session{}
 	for {
 		for _, o := range core.Ready().Send {
 			must(c.Write(frameOf(link.Channel(slices.Index(streams[:], o.Stream)), &o.Packet)))

@@ -70,7 +70,7 @@ func demo(volumes ...uint16) *link.Resource {
 }
 
 func helloOf(r *link.Resource) []byte {
-	return link.MessageFrame(link.Hello{Wish: link.WishLink, Version: link.Version, Features: features, Resource: r})
+	return link.MessageFrame(link.Hello{Wish: link.WishLink, Greeting: link.Ours, Resource: r})
 }
 
 func (r *rig) dial() net.Conn {
@@ -102,8 +102,6 @@ func (r *rig) link(k link.Key, said *link.Resource) net.Conn {
 	}
 	return c
 }
-
-var level = wire.Level{Version: link.Version, Features: features}
 
 func frameOf(c link.Channel, p *wire.Packet) []byte {
 	return link.AppendFrame(nil, c, p.Append(nil, level))

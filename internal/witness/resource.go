@@ -162,11 +162,7 @@ func (r *resource) retire() {
 // admit gives a server its link, in place of one that it may have had.
 func (r *resource) admit(c *session, hello *link.Hello) error {
 	return r.do(func() error {
-		err := c.agree(hello)
-		if err == nil {
-			err = r.follow(c, hello.Resource)
-		}
-		if err != nil {
+		if err := r.follow(c, hello.Resource); err != nil {
 			if r.weight == 0 {
 				r.retire() // A caller who is turned away leaves nothing behind.
 			}

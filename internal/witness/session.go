@@ -8,16 +8,13 @@ import (
 	"sync"
 	"time"
 
+	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/internal/witness/link"
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// features are those that a witness offers. Without wire.FFLooks it is sent no notes, which may tell of a site's affairs.
-const features = wire.Features84 | wire.FF2PCV2 | wire.FFStanding | wire.FFSplit | wire.FFTally | wire.FFLeftBehind |
-	wire.FFFindings | wire.FFRecord | wire.FFCounters
-
-// neededFeatures are those without which there is no vote to give.
-const neededFeatures = wire.FFStanding | wire.FFRecord
+// level decides the layout of the packets on every link.
+var level = wire.Level{Version: link.Version, Features: wire.FeaturesOfUrbd}
 
 const (
 	// mostUnsent is how many bytes may wait for a server that takes nothing, beyond what TCP holds.
@@ -31,7 +28,7 @@ const (
 type session struct {
 	id          link.ID
 	tcp, secure net.Conn
-	level       wire.Level
+	release     release.Level  // Of the server.
 	said        *link.Resource // The server's last description.
 
 	room     []byte    // For a frame. It belongs to the goroutine that reads.
@@ -48,19 +45,10 @@ func newSession(id link.ID, tcp, secure net.Conn) *session {
 	return &session{id: id, tcp: tcp, secure: secure}
 }
 
-// agree finds the level that both ends speak.
-func (c *session) agree(hello *link.Hello) error {
-	c.level = wire.Level{Version: link.Version, Features: hello.Features & features}
-	if hello.Version < link.Version || c.level.Features&neededFeatures != neededFeatures {
-		return errors.New("its daemon keeps no votes")
-	}
-	return nil
-}
-
 // welcome tells the server that its link is up. From then on the core's pings find out whether the server is there.
 func (c *session) welcome() {
 	_ = c.tcp.SetDeadline(time.Time{}) // It fails only for a closed socket.
-	c.queue(link.MessageFrame(link.Welcome{Version: c.level.Version, Features: c.level.Features}))
+	c.queue(link.MessageFrame(link.Welcome{Greeting: link.Ours}))
 }
 
 var streams = [...]wire.Stream{link.Data: wire.Data, link.Control: wire.Control}
@@ -93,11 +81,11 @@ func (c *session) parse(frame link.Channel, body []byte, take func(wire.Stream, 
 
 // decode reads the packet at the start of b, and returns its length.
 func (c *session) decode(b []byte, s wire.Stream, p *wire.Packet) (int, error) {
-	h, err := wire.DecodeHeader(b, c.level, s)
+	h, err := wire.DecodeHeader(b, level, s)
 	if err != nil {
 		return 0, err
 	}
-	n, err := c.level.FixedLen(h)
+	n, err := level.FixedLen(h)
 	end := int(h.Len) + n
 	switch {
 	case err != nil:
@@ -107,7 +95,7 @@ func (c *session) decode(b []byte, s wire.Stream, p *wire.Packet) (int, error) {
 	case len(b) < end:
 		return 0, wire.ErrShort
 	}
-	return end, wire.DecodeFixed(h, b[h.Len:end], n, c.level, p)
+	return end, wire.DecodeFixed(h, b[h.Len:end], n, level, p)
 }
 
 // send queues a packet. It never waits.
@@ -116,7 +104,7 @@ func (c *session) send(s wire.Stream, p *wire.Packet) {
 		panic(fmt.Sprintf("witness: packet %v has data", p.Code))
 	}
 	var packet, frame [256]byte
-	c.queue(link.AppendFrame(frame[:0], link.Channel(slices.Index(streams[:], s)), p.Append(packet[:0], c.level)))
+	c.queue(link.AppendFrame(frame[:0], link.Channel(slices.Index(streams[:], s)), p.Append(packet[:0], level)))
 }
 
 func (c *session) queue(frame []byte) {

@@ -11,6 +11,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/urbd/urbd/internal/pause"
+	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/internal/witness/link"
 )
 
@@ -155,7 +156,7 @@ func (s *site) serve(c *session, linked func()) {
 		r.serve(c)
 		return
 	}
-	var answer link.Welcome
+	answer := link.Welcome{Greeting: link.Ours}
 	if err != nil {
 		s.log.Warn().Stringer("id", c.id.Resource).Uint8("peer_node_id", c.id.Node).Stringer("from", sourceOf(c.tcp)).Err(err).Msg("a server is turned away")
 		answer.Refusal, _ = errors.AsType[link.Refusal](err)
@@ -166,6 +167,10 @@ func (s *site) serve(c *session, linked func()) {
 
 // grant carries out a wish. It returns the resource if the wish was for a link.
 func (s *site) grant(c *session, hello *link.Hello) (*resource, error) {
+	c.release = hello.Level()
+	if err := release.Accept("the server", c.release); err != nil {
+		return nil, err
+	}
 	switch {
 	case hello.Wish == link.WishCheck && s.isFull():
 		return nil, link.ErrFull

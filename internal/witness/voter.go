@@ -244,7 +244,7 @@ func (v *voter) bringUp(p *peer) {
 	p.isUp = true
 	c.welcome()
 	v.r.log.Info().Uint8("peer_node_id", c.id.Node).Stringer("from", sourceOf(c.tcp)).Msg("a server is connected")
-	v.step(replication.Event{Kind: replication.EvConnUp, Conn: p.index, Version: c.level.Version, Features: c.level.Features, Resolve: true})
+	v.step(replication.Event{Kind: replication.EvConnUp, Conn: p.index, Version: level.Version, Features: level.Features, Release: c.release, Resolve: true})
 }
 
 func (v *voter) hangUp(p *peer, why string) {

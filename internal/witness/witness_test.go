@@ -201,7 +201,6 @@ func TestWhatEndsALink(t *testing.T) {
 func TestServerThatReadsNothingLosesItsLink(t *testing.T) {
 	ours, theirs := net.Pipe()
 	c := newSession(link.ID{}, ours, ours)
-	c.level = level
 	for range mostUnsent {
 		c.send(wire.Control, &wire.Packet{Code: wire.PPingAck})
 	}

@@ -147,7 +147,7 @@ func (c *conn) up(s *Streams) {
 	c.e.listIdlers()
 	c.paused, c.hungry, c.asleep = false, false, false
 	ev := c.e.event(replication.EvConnUp)
-	ev.Conn, ev.Version, ev.Features, ev.Resolve = c.idx, s.Version, s.Features, s.Resolve
+	ev.Conn, ev.Version, ev.Features, ev.Release, ev.Resolve = c.idx, s.Version, s.Features, s.Release, s.Resolve
 	c.e.step()
 }
 

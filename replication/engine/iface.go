@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
@@ -23,7 +24,7 @@ type Core interface {
 	Shown(i int) (vol uint16, is replication.Shown, ok bool)
 	Status() *replication.Status
 	ConnOf(node uint8) (replication.ConnIndex, bool)
-	IsWitness(node uint8) bool
+	TradesNotes(node uint8) bool
 }
 
 // Queue is the block device of a volume. The kernel puts each request under a tag. The methods are called on
@@ -130,7 +131,8 @@ type Streams struct {
 	Data, Control int // The file descriptors.
 	Version       uint32
 	Features      uint32
-	Resolve       bool // This side accepted the control stream (RESOLVE_CONFLICTS).
+	Release       release.Level // The level of the peer's release, or 0 if the peer is DRBD.
+	Resolve       bool          // This side accepted the control stream (RESOLVE_CONFLICTS).
 
 	Owner interface{ Close() error } // Closes the descriptors if there are more than these two; otherwise nil.
 }

@@ -12,7 +12,7 @@ import (
 // This file carries notes between the daemons of a resource. The core does not see them. A witness neither gets nor gives notes.
 
 // ErrNoNotes says that a node is not connected, is a witness, or runs a program that takes no notes.
-var ErrNoNotes = errors.New("the node is not connected, is a witness, or runs kernel DRBD or urbd before 0.4")
+var ErrNoNotes = errors.New("the node is not connected, is a witness, runs kernel DRBD, or speaks DRBD 8.4's protocol")
 
 // SendNote sends 1 to wire.MaxNote bytes to the Config.Note of a peer's engine. Notes arrive in order. Nobody tells the
 // sender if one is lost with its connection.
@@ -23,7 +23,7 @@ func (e *Engine) SendNote(ctx context.Context, node uint8, note []byte) error {
 	packet := &wire.Packet{Code: wire.PNote, Bytes: bytes.Clone(note)}
 	isSent, err := call(ctx, e, func(reply chan<- bool) {
 		for _, c := range e.peers {
-			if c.node == node && c.link != nil && c.streams.Features&wire.FFLooks != 0 && !e.core.IsWitness(node) {
+			if c.node == node && c.link != nil && e.core.TradesNotes(node) {
 				c.link.Send(wire.Data, packet, nil, 0)
 				reply <- true
 				return
@@ -38,7 +38,7 @@ func (e *Engine) SendNote(ctx context.Context, node uint8, note []byte) error {
 }
 
 func (c *conn) takeNote(p *wire.Packet) {
-	if c.e.cfg.Note != nil && !c.e.core.IsWitness(c.node) {
+	if c.e.cfg.Note != nil && c.e.core.TradesNotes(c.node) {
 		c.e.cfg.Note(c.node, bytes.Clone(p.Bytes))
 	}
 }

@@ -46,7 +46,7 @@ func (p *puppet) CanReceive(replication.ConnIndex) bool { return !p.mayNot }
 
 func (p *puppet) Shown(int) (uint16, replication.Shown, bool) { return 0, replication.Shown{}, false }
 func (p *puppet) Status() *replication.Status                 { return &replication.Status{Name: "puppet"} }
-func (p *puppet) IsWitness(uint8) bool                        { return false }
+func (p *puppet) TradesNotes(uint8) bool                      { return true }
 
 func (p *puppet) ConnOf(n uint8) (replication.ConnIndex, bool) {
 	for i, x := range p.peers {

@@ -6,7 +6,6 @@ import (
 
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/unit"
-	"github.com/urbd/urbd/transport/wire"
 )
 
 // These tests count how often writes wait for a disk because of the activity log.
@@ -88,13 +87,13 @@ func TestMissOfTheLogTakesThreeWaits(t *testing.T) {
 	}
 }
 
-// A peer of release 0.4 is told of no write in advance, so its transaction follows ours.
+// A kernel is told of no write in advance, so its transaction follows ours.
 func TestMissBesideAPeerWithoutWriteIntents(t *testing.T) {
 	playUnmended(t, 3, func(s *stage) {
 		s.countWaits()
 		n := s.waitsOf(1)
 		s.expect(n == 5, "%d waits", n)
-	}, withLog(7, 2), func(s *stage) { s.prepare = func() { s.link(nA, nC).Features &^= wire.FFWriteIntent } })
+	}, withLog(7, 2), func(s *stage) { s.prepare = func() { s.link(nA, nC).Release = 0 } })
 }
 
 // With several writers a miss also waits for the end of the transaction before its own. That makes four waits, however

@@ -176,7 +176,7 @@ func TestReplacedPrimaryDoesNotHoldUpTheOthers(t *testing.T) {
 
 // The disk of one Primary lacks data, and the other Primary is a client. The operator has to end that migration.
 func TestLifeInWhichAResyncWaitsForADemotion(t *testing.T) {
-	l := LiveCluster(Options{Seed: 99058448, Skewed: true, Stalls: true, Lossy: true, noSightings: true})
+	l := LiveCluster(Options{Seed: 99058448, Skewed: true, Stalls: true, Lossy: true})
 	if l.Fail != nil {
 		t.Fatal(l.Fail)
 	}

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/md"
@@ -37,10 +38,7 @@ func NewCluster(seed uint64, n int, conf PairConfig) *Cluster {
 		for _, o := range c.Nodes[:i] {
 			l := c.AddLink(o, node)
 			l.eager = seed%3 == 0
-			l.Version, l.Features = 124, wire.Features84|wire.FF2PCV2|wire.FFStanding|wire.FFRecord|wire.FFTally|wire.FFLeftBehind|wire.FFFindings|wire.FFRanges|wire.FFGuesses|wire.FFCounters
-			if conf.Sectors > unit.SectorsPerExtent { // Only the first write to a smaller volume could miss the activity log.
-				l.Features |= wire.FFWriteIntent
-			}
+			l.dialect = dialect{124, wire.FeaturesOfUrbd, release.Current}
 		}
 		for k := range conf.Volumes {
 			v := node.AddVolumeAt(uint16(k), conf.Sectors, conf.MD, conf.Slots, conf.Meta)

@@ -8,7 +8,6 @@ import (
 
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/md"
-	"github.com/urbd/urbd/transport/wire"
 )
 
 // saga is a random life of a cluster of 2 to 7 nodes.
@@ -85,11 +84,8 @@ func LiveCluster(o Options) (l Life) {
 		s.keepSums(o.Seed)
 	}
 	if s.hasRot = o.Rot || o.Checksums; s.hasRot || o.Sick {
-		s.answerLooks()
+		s.mendsBadSectors = true
 		defer s.endJobs()
-	}
-	if o.noSightings {
-		s.withoutSightings()
 	}
 	s.losses = lossesOf(o)
 	s.Log, s.quiet = o.Log, o.Log == nil
@@ -101,7 +97,7 @@ func LiveCluster(o Options) (l Life) {
 
 // awaitRecord waits until a guarded cluster has made its first record.
 func (s *saga) awaitRecord() {
-	if !s.guarded || s.links[0].Features&wire.FFRecord == 0 {
+	if !s.guarded || s.keepsNoVotes || s.areKernels() {
 		return
 	}
 	lacksRecord := func(n *Node) bool {

@@ -6,7 +6,6 @@ import (
 
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
-	"github.com/urbd/urbd/transport/wire"
 )
 
 // The Primary of a pair answers a write that only its own disk has, and crashes. The write survives at every
@@ -146,7 +145,7 @@ func TestHandOverBeforeDueGeneration(t *testing.T) {
 			p.AttachAll(p.A)
 			p.A.Command(replication.Command{Kind: replication.CmdResumePrimary, Exposed: p.A.exposed})
 			p.Connect(p.A)
-			if p.Conf.Level == 120 && p.Conf.Net.Fencing == replication.FPResource && p.Conf.Features&wire.FFStanding == 0 {
+			if p.Conf.Level == 120 && p.Conf.Net.Fencing == replication.FPResource && p.Link.Release == 0 {
 				// DRBD's handshake at this level prefers the UpToDate disk to the Consistent one. A Primary refuses that.
 				p.Run(10 * Second)
 				if conn := p.A.Core.Status().Conns[0].State; conn != state.StandAlone {

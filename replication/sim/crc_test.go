@@ -5,7 +5,6 @@ import (
 
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/unit"
-	"github.com/urbd/urbd/transport/wire"
 )
 
 // plantWithSameCRC changes a block behind the back of the core, and leaves its CRC as it is.
@@ -22,7 +21,7 @@ func eachCRCPair(t *testing.T, story func(p *Pair, isKernel bool)) {
 			p := featurePair(uint64(i+1), func(c *PairConfig) {
 				c.Net.VerifyAlg, c.Net.CsumsAlg = alg, alg
 				if isKernel {
-					c.Features = wire.Features84
+					c.Release = 0
 				}
 			})
 			run(t, p.World, func() {

@@ -6,7 +6,6 @@ import (
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/look"
 	"github.com/urbd/urbd/replication/unit"
-	"github.com/urbd/urbd/transport/wire"
 )
 
 // This file has verifies find blocks that are equal. The disks of a life never rot, so its judges can still demand
@@ -14,7 +13,7 @@ import (
 
 // allowFalseAlarms turns false alarms on in every third life whose nodes all keep findings.
 func (w *World) allowFalseAlarms(seed uint64) {
-	setsBits := func(l *link) bool { return l.Features&wire.FFFindings == 0 }
+	setsBits := func(l *link) bool { return l.Release == 0 }
 	w.raisesFalseAlarms = seed%3 == 0 && !slices.ContainsFunc(w.links, setsBits)
 }
 

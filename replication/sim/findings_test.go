@@ -23,7 +23,7 @@ type verifiedLayout struct {
 
 func atLevel101(s *stage) {
 	s.prepare = func() {
-		s.link(nA, nB).Version, s.link(nA, nB).Features = 101, wire.Features84|wire.FFFindings
+		s.link(nA, nB).Version, s.link(nA, nB).Features = 101, wire.Features84
 	}
 }
 

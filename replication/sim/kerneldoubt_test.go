@@ -5,7 +5,6 @@ import (
 
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
-	"github.com/urbd/urbd/transport/wire"
 )
 
 // In these scenarios two disks of one generation differ, and the nodes take each other for kernel DRBD. Each scenario
@@ -16,7 +15,7 @@ func allLikeKernels(s *stage) {
 	s.prepare = func() {
 		s.withoutRecords()
 		for _, l := range s.links {
-			l.Features = wire.Features84 | wire.FF2PCV2
+			l.Release = 0
 		}
 	}
 }

@@ -4,22 +4,21 @@ import (
 	"slices"
 
 	"github.com/urbd/urbd/replication/state"
-	"github.com/urbd/urbd/transport/wire"
 )
 
 // This file has the lives in which the nodes take each other for kernel DRBD. It names what urbd does not promise
 // beside a kernel, so that the judges do not ask for it.
 
-// takeEachOtherForKernels leaves the nodes only the features that kernel DRBD 9 has too.
+// takeEachOtherForKernels has no node show that it is urbd.
 func (s *saga) takeEachOtherForKernels() {
 	for _, l := range s.links {
-		l.Features = wire.Features84 | wire.FF2PCV2
+		l.Release = 0
 	}
 }
 
 // areKernels reports whether the nodes take each other for kernel DRBD.
 func (s *saga) areKernels() bool {
-	return !slices.ContainsFunc(s.links, func(l *link) bool { return l.Features&wire.FFStanding != 0 })
+	return !slices.ContainsFunc(s.links, func(l *link) bool { return l.Release != 0 })
 }
 
 // kernelsLackGoodDisk reports whether the nodes take each other for kernels, and no disk of a volume is better than

@@ -5,7 +5,6 @@ import (
 
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
-	"github.com/urbd/urbd/transport/wire"
 )
 
 // These tests are about the Primary of a pair whose disk dies, so that it cannot store that it is Inconsistent.
@@ -99,7 +98,7 @@ func TestRequestOfADeadDiskDoesNotHang(t *testing.T) {
 	t.Run("peer that is not told", func(t *testing.T) { withDyingDisk(t, succeeds, withoutLeftBehind) })
 }
 
-// Beside a peer without FFLeftBehind, such as a kernel, the request succeeds although the peer never hears of the failure. The manual's advice then
+// Beside a kernel the request succeeds although the peer never hears of the failure. The manual's advice then
 // saves the write: the disk is invalidated before the nodes connect.
 func TestDeadDiskIsInvalidatedBesideAPeerThatIsNotTold(t *testing.T) {
 	withDyingDisk(t, func(s *stage, die func() *operation) {
@@ -114,5 +113,5 @@ func TestDeadDiskIsInvalidatedBesideAPeerThatIsNotTold(t *testing.T) {
 }
 
 func withoutLeftBehind(s *stage) {
-	s.prepare = func() { s.link(nA, nB).Features &^= wire.FFLeftBehind }
+	s.prepare = func() { s.link(nA, nB).Release = 0 }
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"runtime/debug"
 
+	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/unit"
@@ -62,8 +63,6 @@ type Options struct {
 	calm bool
 
 	Log func(string) // If Log is set, it is called with every line of the trace.
-
-	noSightings bool // In a cluster: the nodes store no sightings, like release 0.4.
 }
 
 // A full life lasts at least FullTime simulated nanoseconds, and has at least FullIOs requests.
@@ -117,7 +116,7 @@ func Live(o Options) (l Life) {
 		s.keepSums(o.Seed)
 		defer s.endJobs()
 	} else if o.Level >= 124 && o.Seed%10 == 9 {
-		s.Link.other = wire.Level{Version: 101, Features: s.Link.Features & (wire.Features84 | wire.FFFindings | wire.FFRanges | wire.FFGuesses)}
+		s.Link.other = dialect{101, s.Link.Features & wire.Features84, s.Link.Release}
 	}
 	s.World.Log = o.Log
 	s.World.losses = lossesOf(o)
@@ -170,7 +169,7 @@ func (c *PairConfig) speak(level uint32) {
 		return
 	}
 	if c.Level = level; level >= 110 {
-		c.Features |= wire.FF2PCV2 | wire.FFStanding | wire.FFTally | wire.FFLeftBehind
+		c.Features, c.Release = c.Features|wire.FF2PCV2, release.Current
 	}
 }
 
@@ -200,7 +199,7 @@ func newStory(o Options) *Story {
 		conf.PeerDev.CPlanAhead = 0
 	}
 	if r.Chance(0.2) {
-		conf.Features = 0
+		conf.Features, conf.Release = 0, 0
 	}
 	if r.Chance(0.3) {
 		conf.Net.Fencing = []replication.Fencing{replication.FPResource, replication.FPStonith}[r.Intn(2)]

@@ -4,7 +4,6 @@ import (
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/state"
-	"github.com/urbd/urbd/transport/wire"
 )
 
 // This file judges how a Primary reports the loss of its peers' caches (rule 34). The oracle demands that a flush
@@ -60,7 +59,7 @@ func (n *Node) releaseKeeper(t *replication.Transition) {
 // there is only one Primary, and the Primary's flushes wait for the peers.
 func (w *World) reportsLostCaches() bool {
 	for _, l := range w.links {
-		if l.Features&wire.FFStanding == 0 || l.other.Version != 0 && l.other.Features&wire.FFStanding == 0 {
+		if !l.isOfUrbd9() || l.other.Version != 0 && !l.other.isOfUrbd9() {
 			return false
 		}
 	}

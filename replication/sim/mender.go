@@ -13,7 +13,6 @@ import (
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/look"
 	"github.com/urbd/urbd/replication/unit"
-	"github.com/urbd/urbd/transport/wire"
 )
 
 // This file is the daemon's part in a mend. It runs the package mend itself, as a coroutine that sleeps during each look.
@@ -22,14 +21,6 @@ import (
 type replacement struct {
 	mem     []uint64
 	written func(errno int32)
-}
-
-// answerLooks lets all nodes look at each other's disks, and has their daemons mend bad sectors.
-func (w *World) answerLooks() {
-	w.mendsBadSectors = true
-	for _, l := range w.links {
-		l.Features |= wire.FFLooks | wire.FFSplit
-	}
 }
 
 // bytesOf returns the bytes that stand for the values of sectors.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/transport/wire"
@@ -21,14 +22,23 @@ type link struct {
 
 	Min, Max int64 // Min and Max bound the latency, in ns.
 	Window   int   // TCP accepts this many bytes that the receiver has not read.
+	dialect
+	Async bool    // The nodes are configured for protocol A or B.
+	eager bool    // The first attempt to connect is made at once.
+	other dialect // If set, some connections swap to this dialect, as in an upgrade or a downgrade.
+	tried int64   // This is the time of the last eager attempt to connect.
+	busy  bool    // An attempt to connect is scheduled.
+}
+
+// dialect is what two nodes agree on when they connect.
+type dialect struct {
 	Version  uint32
 	Features uint32
-	Async    bool       // The nodes are configured for protocol A or B.
-	eager    bool       // The first attempt to connect is made at once.
-	other    wire.Level // If set, some connections swap to this level, as in an upgrade or a downgrade.
-	tried    int64      // This is the time of the last eager attempt to connect.
-	busy     bool       // An attempt to connect is scheduled.
+	Release  release.Level // With 0, the nodes take each other for kernel DRBD.
 }
+
+// isOfUrbd9 reports whether the nodes follow urbd's rules for DRBD 9's dialect.
+func (d dialect) isOfUrbd9() bool { return d.Release != 0 && d.Version >= 118 }
 
 // AddLink connects two nodes' networks.
 func (w *World) AddLink(a, b *Node) *link {
@@ -56,6 +66,7 @@ type endpoint struct {
 	closed  bool // This node has closed or lost the connection, or has died.
 	closing bool // After ConnStop, the endpoint closes once TCP has accepted all queued messages.
 	level   wire.Level
+	release release.Level
 	out     [2]stream
 }
 
@@ -182,11 +193,11 @@ func (l *link) ends() (pa, pb *peer) {
 // establish makes a connection. Each node learns of the connection after its own random delay.
 func (l *link) establish(pa, pb *peer) {
 	if l.other.Version != 0 && l.w.rng.Chance(0.2) {
-		l.Version, l.Features, l.other = l.other.Version, l.other.Features, wire.Level{Version: l.Version, Features: l.Features}
+		l.dialect, l.other = l.other, l.dialect
 	}
 	level := wire.Level{Version: l.Version, Features: l.Features}
-	a := &endpoint{l: l, node: l.a, peer: pa, level: level}
-	b := &endpoint{l: l, node: l.b, peer: pb, level: level, other: a}
+	a := &endpoint{l: l, node: l.a, peer: pa, level: level, release: l.Release}
+	b := &endpoint{l: l, node: l.b, peer: pb, level: level, release: l.Release, other: a}
 	a.other = b
 	for _, e := range []*endpoint{a, b} {
 		for i, s := range []wire.Stream{wire.Data, wire.Control} {
@@ -211,7 +222,7 @@ func (e *endpoint) comesUp(resolve bool) {
 		n.tracef("connection up")
 		e.peer.resolve, e.peer.talks, e.peer.met = resolve, map[uint16]*talk{}, map[uint16]talk{}
 		n.step(&replication.Event{Kind: replication.EvConnUp, Conn: e.peer.idx, Version: e.level.Version,
-			Features: e.level.Features, Resolve: resolve})
+			Features: e.level.Features, Release: e.release, Resolve: resolve})
 		for i := range e.other.out {
 			e.other.out[i].deliver()
 		}

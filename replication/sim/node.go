@@ -23,14 +23,15 @@ const (
 type Node struct {
 	used unit.Sector // How much of a new disk holds old data: see thin.go.
 
-	w     *World
-	ID    uint8
-	Core  *replication.Core // Core is nil while the node is dead.
-	net   replication.NetConf
-	life  int   // life grows with each death, so that events scheduled before the death can be ignored.
-	left  int64 // left is when the node last lost its connection to the other node of a pair.
-	vols  []*Volume
-	peers []*peer
+	w      *World
+	ID     uint8
+	Core   *replication.Core  // Core is nil while the node is dead.
+	config replication.Config // What Core was made with.
+	net    replication.NetConf
+	life   int   // life grows with each death, so that events scheduled before the death can be ignored.
+	left   int64 // left is when the node last lost its connection to the other node of a pair.
+	vols   []*Volume
+	peers  []*peer
 
 	bufs      map[replication.BufID][]uint64
 	nextBuf   replication.BufID
@@ -122,9 +123,10 @@ func (n *Node) Start(opts replication.ResOpts) {
 	if n.Core != nil {
 		panic("sim: node started twice")
 	}
-	n.Core = replication.New(replication.Config{Name: "r0", NodeID: n.ID, Seed: n.w.rng.Uint64(), Options: opts,
-		Depth: depth, Seen: n.seen, LocalFlush: n.w.localFlush, KeepsVotes: true, Report: n.w.reports,
-		AskOpeners: n.shell != nil, AskSize: n.shell != nil, AskAccess: n.servesReaders, OnlyVotes: n.onlyVotes})
+	n.config = replication.Config{Name: "r0", NodeID: n.ID, Seed: n.w.rng.Uint64(), Options: opts,
+		Depth: depth, Seen: n.seen, LocalFlush: n.w.localFlush, KeepsVotes: !n.w.keepsNoVotes, Report: n.w.reports,
+		AskOpeners: n.shell != nil, AskSize: n.shell != nil, AskAccess: n.servesReaders, OnlyVotes: n.onlyVotes}
+	n.Core = replication.New(n.config)
 	n.replies = map[uint64]*Pending{}
 	n.tickAt, n.stale, n.resumed, n.lacksVolume = 0, false, false, false
 	n.tracef("started")

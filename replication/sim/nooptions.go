@@ -8,7 +8,6 @@ import (
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
-	"github.com/urbd/urbd/transport/wire"
 )
 
 // This file has the lives of those who set no option and never type --force. Their operator knows nothing of the
@@ -61,7 +60,7 @@ func LiveWithoutOptions(o Options) (l Life) {
 			l.Fail = &Failure{What: fmt.Sprintf("panic: %v\n%s", r, debug.Stack()), Trace: s.Trace()}
 		}
 	}()
-	s.tracef("%d nodes, clients %b, apart %v, features %x", len(s.Nodes), s.clients, s.Apart, s.links[0].Features)
+	s.tracef("%d nodes, clients %b, apart %v, no votes %v", len(s.Nodes), s.clients, s.Apart, s.keepsNoVotes)
 	if len(s.Nodes) == 2 && o.Seed%4 == 0 { // A pair with disks of day 0 follows the rules of a cluster.
 		s.beginAtFirstDay()
 	} else {
@@ -93,9 +92,7 @@ func newCarelessLife(seed uint64) *carelessLife {
 	}
 	switch dice.Intn(5) {
 	case 0:
-		for _, l := range s.links {
-			l.Features &^= wire.FFRecord
-		}
+		s.withoutRecords()
 	case 1:
 		s.Apart[[2]uint8{0, 2}] = true
 		return s

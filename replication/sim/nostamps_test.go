@@ -16,7 +16,7 @@ func likeKernel(n int) setup {
 	return func(s *stage) {
 		s.prepare = func() {
 			s.withoutRecords()
-			s.eachLink(s.Nodes[n], func(l *link) { l.Features = wire.Features84 | wire.FF2PCV2 })
+			s.eachLink(s.Nodes[n], func(l *link) { l.Release = 0 })
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
@@ -25,6 +26,7 @@ type PairConfig struct {
 	PeerDev  replication.PeerDeviceConf
 	Level    uint32 // Level is the protocol version.
 	Features uint32
+	Release  release.Level     // With 0, the nodes take each other for kernel DRBD.
 	Seen     *replication.Seen // Seen counts the decisions of the cores.
 
 	SlowHandlers bool // The before-resync handlers take up to 20 seconds.
@@ -33,7 +35,7 @@ type PairConfig struct {
 // DefaultPair returns a configuration with one volume of 16 MiB and protocol C.
 func DefaultPair() PairConfig {
 	c := PairConfig{Volumes: 1, Sectors: 32768, MD: md.V09, Slots: 1, Volatile: true, Net: replication.DefaultNetConf(),
-		Disk: replication.DefaultDiskConf(), PeerDev: replication.DefaultPeerDeviceConf(), Level: 101, Features: wire.Features84 | wire.FFFindings | wire.FFRanges | wire.FFGuesses}
+		Disk: replication.DefaultDiskConf(), PeerDev: replication.DefaultPeerDeviceConf(), Level: 101, Features: wire.Features84, Release: release.Current}
 	c.Disk.ALExtents = 67
 	c.PeerDev.ResyncRate = 400 << 10
 	c.PeerDev.CMaxRate = 400 << 10
@@ -55,7 +57,7 @@ func NewPair(seed uint64, conf PairConfig) *Pair {
 	w := New(seed)
 	p := &Pair{World: w, A: w.AddNode(0), B: w.AddNode(1), Conf: conf, sizes: map[uint16]unit.Sector{}}
 	p.Link = w.AddLink(p.A, p.B)
-	p.Link.Version, p.Link.Features, p.Link.Async = conf.Level, conf.Features, conf.Net.Protocol != replication.ProtocolC
+	p.Link.dialect, p.Link.Async = dialect{conf.Level, conf.Features, conf.Release}, conf.Net.Protocol != replication.ProtocolC
 	for _, n := range w.Nodes {
 		for i := range conf.Volumes {
 			v := n.AddVolumeAt(uint16(i), conf.Sectors, conf.MD, conf.Slots, conf.Meta)

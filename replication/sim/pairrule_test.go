@@ -5,7 +5,6 @@ import (
 
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
-	"github.com/urbd/urbd/transport/wire"
 )
 
 // These tests are of resources whose options name no quorum: replication/quorum_pair_rule.go and quorum_default.go in the core.
@@ -213,7 +212,7 @@ func TestDefaultQuorum_StopsNoPrimaryWithoutARecord(t *testing.T) {
 	besideKernels := func(s *stage) {
 		s.prepare = func() {
 			for _, l := range s.links {
-				l.Features &^= wire.FFRecord
+				l.Release = 0
 			}
 		}
 	}

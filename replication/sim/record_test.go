@@ -4,10 +4,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/uuid"
-	"github.com/urbd/urbd/transport/wire"
 )
 
 // These tests are of what the record promises, and of how a record begins and ends: see docs/internals/protocol.md.
@@ -182,12 +182,12 @@ func TestRecord_EndsAndBeginsAgain(t *testing.T) {
 		s.promises(replication.PromiseRecord, nA, nB, nC)
 
 		s.kill(nC)
-		s.eachLink(s.Nodes[nC], func(l *link) { l.Features &^= wire.FFRecord })
+		s.eachLink(s.Nodes[nC], func(l *link) { l.Release = 0 })
 		s.start(nC)
 		s.promises(replication.PromiseDRBD, nA, nB)
 		s.write(nA, 0, 1)
 		s.kill(nC)
-		s.eachLink(s.Nodes[nC], func(l *link) { l.Features |= wire.FFRecord })
+		s.eachLink(s.Nodes[nC], func(l *link) { l.Release = release.Current })
 		s.start(nC)
 		s.promises(replication.PromiseRecord, nA, nB, nC)
 	}, majority)

@@ -150,7 +150,7 @@ func TestPairGrowsOnItsFirstConnection(t *testing.T) {
 	for seed := uint64(1); seed <= 12; seed++ {
 		p := featurePair(seed, func(c *PairConfig) {
 			c.Level, c.Disk.DiskSize = 124, 4096
-			c.Features |= wire.FF2PCV2 | wire.FFStanding
+			c.Features |= wire.FF2PCV2
 		})
 		run(t, p.World, func() {
 			p.bringUp()

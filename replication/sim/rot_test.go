@@ -10,12 +10,11 @@ import (
 	"github.com/urbd/urbd/replication/internal/badblocks"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
-	"github.com/urbd/urbd/transport/wire"
 )
 
 // In these tests disks have bad sectors, or rot, and the copies mend each other.
 
-func mending(s *stage) { s.prepare = func() { s.answerLooks() } }
+func mending(s *stage) { s.prepare = func() { s.mendsBadSectors = true } }
 
 func blockRange(block, blocks int) mend.Range {
 	return mend.Range{Offset: uint64(block) * unit.BlockSize, Bytes: uint32(blocks) * unit.BlockSize}
@@ -81,7 +80,7 @@ func TestBadSectorDetachesBesideAPeerWithoutLooks(t *testing.T) {
 		s.expect(errors.Is(err, mend.ErrUnsupported), "the comparison ends with %v", err)
 		s.vol(nA).disk.mend()
 	}, majority, func(s *stage) {
-		s.prepare = func() { s.answerLooks(); s.link(nA, nC).Features &^= wire.FFLooks }
+		s.prepare = func() { s.mendsBadSectors = true; s.link(nA, nC).Release = 0 }
 	})
 }
 

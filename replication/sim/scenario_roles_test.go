@@ -302,13 +302,13 @@ func TestPairGrowsAndShrinks(t *testing.T) {
 		s := &stage{Cluster: NewCluster(seed, 3, conf)}
 		run(t, s.World, func() {
 			pair := s.link(nA, nB)
-			level := wire.Level{Version: pair.Version, Features: pair.Features}
-			pair.Version, pair.Features = 101, wire.Features84
+			level := pair.dialect
+			pair.dialect = dialect{Version: 101, Features: wire.Features84}
 			s.Apart = map[[2]uint8]bool{{nA, nC}: true, {nB, nC}: true}
 			s.begin(false)
 			s.write(nA, 0, 5)
 
-			pair.Version, pair.Features = level.Version, level.Features
+			pair.dialect = level
 			clear(s.Apart)
 			for _, n := range s.Nodes[:nC] {
 				s.addPeer(n, s.Nodes[nC])
@@ -322,7 +322,7 @@ func TestPairGrowsAndShrinks(t *testing.T) {
 			for _, n := range s.Nodes[:nC] {
 				s.delPeer(n, s.Nodes[nC])
 			}
-			pair.Version, pair.Features = 101, wire.Features84
+			pair.dialect = dialect{Version: 101, Features: wire.Features84}
 			s.cut(nA, nB)
 			s.write(nA, 0, 5)
 			s.gets(nB, 5, func() { s.heal(nA, nB) })

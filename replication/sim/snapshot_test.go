@@ -7,7 +7,6 @@ import (
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/internal/record"
 	"github.com/urbd/urbd/replication/state"
-	"github.com/urbd/urbd/transport/wire"
 )
 
 // These tests are about snapshots that are restored after the nodes which knew better have lost power (rules 35 and 42).
@@ -226,29 +225,6 @@ func TestSnapshotsOfAllDisksAreRestoredTogether(t *testing.T) {
 	}
 	t.Run("pair", func(t *testing.T) { play(t, 2, story) })
 	t.Run("tie-breaker", func(t *testing.T) { play(t, 3, story, majority, clients(nC)) })
-}
-
-// A release without counters leaves the sightings as they are, and goes on with the vote and the disk. No peer judges
-// it meanwhile, or after the next upgrade. The simulator fails if a vote or a disk counts as set back that never was.
-func TestSnapshotIsNotSuspectedAfterAStepBack(t *testing.T) {
-	play(t, 3, func(s *stage) {
-		s.snapshotInUse()
-		for _, n := range []int{nB, nC} {
-			sightings := s.vol(n).vote.sightings
-			s.powerOff(n)
-			s.eachLink(s.Nodes[n], func(l *link) { l.Features &^= wire.FFCounters })
-			s.vol(n).vote.sightings = nil
-			s.startAndWait(n)
-			s.writeForATick()
-			s.expect(s.vol(n).vote.sightings == nil, "the node has not behaved like an older release")
-			s.powerOff(n)
-			s.eachLink(s.Nodes[n], func(l *link) { l.Features |= wire.FFCounters })
-			s.vol(n).vote.sightings = sightings
-			s.startAndWait(n)
-			s.writeForATick()
-			s.quorate(nA, nB, nC)
-		}
-	}, majority, clients(nC))
 }
 
 // Writes go on while no node can store its sightings, and nobody loses quorum.

@@ -48,7 +48,7 @@ type ownIO struct {
 // keepSums has the disks of a life keep checksums. It has to be called before they are attached.
 func (w *World) keepSums(seed uint64) {
 	w.sumDice = &Rand{seed ^ 0x5035}
-	w.answerLooks()
+	w.mendsBadSectors = true
 	isMixed := w.sumDice.Chance(0.3)
 	for _, n := range w.Nodes {
 		for _, v := range n.vols {
@@ -73,7 +73,7 @@ func areaOf(d *Disk) checksum.Area {
 
 func (d *Disk) setSeal(seal uint64) { d.now.seal, d.stable.seal = seal, seal }
 
-// startSums gives a disk that is being attached its Guard. Now and then it goes without, as under an older release.
+// startSums gives a disk that is being attached its Guard. Now and then it goes without, as under kernel DRBD.
 func (v *Volume) startSums() {
 	d, w := v.disk, v.n.w
 	if d.now.sums == nil {

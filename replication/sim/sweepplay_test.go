@@ -197,7 +197,7 @@ func (s *scene) playWithFaults(c sweepCase) (points int) {
 // isNews reports whether a P_VOTE says anything that its sender has not told the node before.
 func (s *scene) isNews(to *Node, p *wire.Packet) bool {
 	report, _, _ := record.DecodeReport(p.Bytes)
-	report.DropCounters() // They change at each tick, and nothing waits for them.
+	report.VoteCounts, report.Seen, report.Ticks = record.Counts{}, record.Counter{}, 0 // They change at each tick, and nothing waits for them.
 	key := heardReport{to, report}
 	isNews := !s.reports[key]
 	s.reports[key] = true

@@ -4,11 +4,10 @@ import (
 	"cmp"
 
 	"github.com/urbd/urbd/replication"
-	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file has some lives resynchronise as the daemon does by default: they look for holes, split
-// requests, and choose their own speed. The other lives stand for older releases and for tuned clusters.
+// This file has some lives resynchronise as the daemon does by default: they look for holes, and choose their
+// own speed. The other lives stand for tuned clusters, and for disks that have no holes.
 
 // oldData is what a used disk holds before its first resync. No application writes this value.
 const oldData = 0x01d0da7a01d0da7a
@@ -24,11 +23,6 @@ func (w *World) thinOut(seed uint64, conf *PairConfig) {
 		k, d := &conf.PeerDev, replication.DefaultPeerDeviceConf()
 		k.ResyncRate, k.CPlanAhead = d.ResyncRate, d.CPlanAhead
 		k.CMaxRate = []uint32{d.CMaxRate, d.CMaxRate, 8 << 10}[dice.Intn(3)]
-	}
-	for _, l := range w.links {
-		if l.Features&wire.FFThinResync != 0 && dice.Chance(0.8) {
-			l.Features |= wire.FFSplit
-		}
 	}
 	for _, n := range w.Nodes {
 		n.used = cmp.Or(conf.Disk.DiskSize, conf.Sectors)

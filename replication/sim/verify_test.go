@@ -6,7 +6,6 @@ import (
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
-	"github.com/urbd/urbd/transport/wire"
 )
 
 // featurePair is a connected pair in sync, A Primary.
@@ -211,7 +210,7 @@ func (p *Pair) mend() {
 // connect, from one of them.
 func TestVerifySecondaries(t *testing.T) {
 	for seed := uint64(1); seed <= 4; seed++ {
-		p := featurePair(seed, func(c *PairConfig) { c.Features = wire.Features84 })
+		p := featurePair(seed, func(c *PairConfig) { c.Release = 0 })
 		run(t, p.World, func() {
 			p.bringUp()
 			p.Do(p.A, replication.CmdSecondary, false)

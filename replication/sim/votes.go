@@ -2,7 +2,6 @@ package sim
 
 import (
 	"github.com/urbd/urbd/replication"
-	"github.com/urbd/urbd/transport/wire"
 )
 
 // This file simulates the storage of votes. A node has one file for each volume, which is not on the volume's disk.
@@ -20,17 +19,13 @@ type voteFile struct {
 	sightings, writingSightings []byte
 }
 
-// withoutRecords makes the nodes behave like an urbd that keeps no records.
+// withoutRecords takes the place for votes from nodes that have nothing configured yet. They follow the rules that
+// hold wherever something prevents a record, such as a kernel among the nodes.
 func (c *Cluster) withoutRecords() {
-	for _, l := range c.links {
-		l.Features &^= wire.FFRecord | wire.FFCounters
-	}
-}
-
-// withoutSightings makes the nodes behave like release 0.4, which stores no sightings.
-func (c *Cluster) withoutSightings() {
-	for _, l := range c.links {
-		l.Features &^= wire.FFCounters
+	c.keepsNoVotes = true
+	for _, n := range c.Nodes {
+		n.config.KeepsVotes = false
+		n.Core = replication.New(n.config)
 	}
 }
 

@@ -34,26 +34,27 @@ type World struct {
 	Log   func(line string) // Log, if set, is called with every trace line.
 
 	// The following functions are optional hooks.
-	moved      func(*Node, *replication.Transition) // moved is called for each state change.
-	answering  func(*Volume, *operation, []uint64)  // answering sees each answer before the oracle does.
-	voting     func(*Volume, []byte)                // voting sees each vote before it is stable.
-	received   func(*Node, *wire.Packet)            // received sees each packet before the core does.
-	garble     func([]byte)                         // garble may alter an encoded packet without a payload.
-	intercept  func(*stream) bool                   // intercept may hold back a stream's next packet.
-	delayVote  func(*Node, func())                  // delayVote ends a vote's write by calling its argument.
-	probe      func()                               // probe is called after every event.
-	Events     uint64                               // Events counts the events handled so far.
-	digest     digest
-	requests   int    // requests counts the requests of applications.
-	changes    uint64 // changes counts the state changes of all nodes.
-	localFlush bool
-	journal    bool
-	reports    bool // The cores report each state, as in a daemon. That is slow, so only some lives do it.
-	migrating  bool // Two nodes of a cluster are meant to be Primary. A flush covers its own node's writes.
-	quiet      bool // No trace is recorded.
-	policies   bool // After-split-brain policies may decide a handshake.
-	Cover      Coverage
-	names      namer
+	moved        func(*Node, *replication.Transition) // moved is called for each state change.
+	answering    func(*Volume, *operation, []uint64)  // answering sees each answer before the oracle does.
+	voting       func(*Volume, []byte)                // voting sees each vote before it is stable.
+	received     func(*Node, *wire.Packet)            // received sees each packet before the core does.
+	garble       func([]byte)                         // garble may alter an encoded packet without a payload.
+	intercept    func(*stream) bool                   // intercept may hold back a stream's next packet.
+	delayVote    func(*Node, func())                  // delayVote ends a vote's write by calling its argument.
+	probe        func()                               // probe is called after every event.
+	Events       uint64                               // Events counts the events handled so far.
+	digest       digest
+	requests     int    // requests counts the requests of applications.
+	changes      uint64 // changes counts the state changes of all nodes.
+	localFlush   bool
+	keepsNoVotes bool // No node has a place for votes.
+	journal      bool
+	reports      bool // The cores report each state, as in a daemon. That is slow, so only some lives do it.
+	migrating    bool // Two nodes of a cluster are meant to be Primary. A flush covers its own node's writes.
+	quiet        bool // No trace is recorded.
+	policies     bool // After-split-brain policies may decide a handshake.
+	Cover        Coverage
+	names        namer
 
 	largeRanges bool // Some discards and writes of zeroes in a pair are so large that they take turns.
 

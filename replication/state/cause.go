@@ -7,7 +7,7 @@ package state
 // changes its meaning, and a reader must expect numbers that it does not know.
 type Cause uint32
 
-// CauseNone means that no cause is named. A daemon of 0.4 never names one.
+// CauseNone means that no cause is named.
 const CauseNone Cause = 0
 
 // Somebody has decided to end the connection.

@@ -37,7 +37,7 @@ var rules = []rule{
 	{dir: "internal/pattern"},
 	{dir: "ublk/uapi"},
 	{dir: "ublk/uring", allow: []string{unix}},
-	{dir: "transport/wire", allow: []string{"replication/unit"}, pure: true},
+	{dir: "transport/wire", allow: []string{"internal/release", "replication/unit"}, pure: true},
 
 	// The core.
 	{dir: "replication/state", allow: pureParts, pure: true},
@@ -117,7 +117,7 @@ var rules = []rule{
 	{dir: "internal/view/viewer", allow: toolParts},
 	{dir: "internal/view/views", allow: []string{"internal/view/...", "replication/checksum", "replication/engine/...", "replication/unit", unix, zerolog}},
 	{dir: "internal/witness", allow: []string{"internal/ondisk/votes", "internal/witness/link", "replication", "replication/state", "replication/uuid", "transport/wire", unix, zerolog}},
-	{dir: "internal/witness/link", allow: []string{"transport/ktls", "transport/route", "transport/tcpstate", unix}},
+	{dir: "internal/witness/link", allow: []string{"transport/ktls", "transport/route", "transport/tcpstate", "transport/wire", unix}},
 
 	// The daemon, which wires all this together.
 	{dir: "control/node/bind", allow: []string{"internal/proc/memory", "replication/...", "transport/...", "ublk/...", unix, zerolog}},

@@ -68,6 +68,7 @@ func (cs *calls) answer(ctx context.Context, p Params, path route.Path, data, co
 	}
 	a := &attempt{p: &p, path: path, data: data, control: control, resolve: true, doubtsCaller: true,
 		challenges: &cs.connector.challenges, kernel: &cs.connector.kernel}
+	peek(ctx, data, make([]byte, 1), p.SockCheckTimeo) // The caller speaks first, and checks its sockets before that.
 	res, err := a.handshake(ctx)
 	cs.mu.Lock()
 	defer cs.mu.Unlock()

@@ -155,7 +155,7 @@ func TestCallerSeesNoKeyBeforeItsProof(t *testing.T) {
 	for _, isServer := range []bool{false, true} {
 		from, p := tcptest.Addr(t).Addr(), hidden.withDefaults()
 		a := &attempt{p: &p, data: callAs(t, from, open.Local, wire.PInitialData), control: callAs(t, from, open.Local, wire.PInitialMeta)}
-		if _, err := a.features(ctx); err != nil {
+		if _, err := a.greet(ctx, nil); err != nil {
 			t.Fatal(err)
 		}
 		if d, err := ktls.Derive(a.data, []byte("guess"), "data", isServer); err == nil {

@@ -49,6 +49,8 @@ func (c *Connector) Dial(ctx context.Context, p Params) (*Result, error) {
 			return res, nil
 		case ctx.Err() != nil:
 			return nil, ctx.Err()
+		case err == errMisread:
+			continue
 		case isRefused && !p.Renewal:
 			p.Log.Error().EmbedObject(logbook.Shown).Str("why", refused.Why).Msg("Discarding network configuration.")
 			return nil, refused
@@ -131,7 +133,7 @@ func (a *attempt) run(ctx context.Context) (*Result, error) {
 		return nil, err
 	}
 	res, err := a.handshake(ctx)
-	if p := a.p; err != nil {
+	if p := a.p; err != nil && err != errMisread {
 		// Somebody else may answer there: he must not keep us from the other paths.
 		p.Paths = startingAt(p.Paths, slices.Index(p.Paths, a.path)+1)
 	}
@@ -154,6 +156,7 @@ type attempt struct {
 	dialed        bool         // data was not accepted
 	crossings     int          // so far
 	hurry         bool         // Retry ended the last turn
+	peerHasSpoken bool         // it has begun the handshake
 
 	kernel      *kernelTLS
 	secret      []byte           // of the connection, once it is encrypted without certificates
@@ -273,8 +276,9 @@ func (a *attempt) established(ctx context.Context) bool {
 	if a.data == nil || a.control == nil {
 		return false
 	}
+	a.peerHasSpoken = false
 	if sure := a.dialed && a.resolve && a.crossings == 0; !sure {
-		peek(ctx, a.data, make([]byte, 1), a.p.SockCheckTimeo)
+		a.peerHasSpoken = peek(ctx, a.data, make([]byte, 1), a.p.SockCheckTimeo) > 0
 	}
 	return a.check() && ctx.Err() == nil
 }

@@ -3,8 +3,9 @@
 //	Connector.Dial ──► listen and connect, until there are two TCP connections
 //	                   P_INITIAL_DATA, P_INITIAL_META say which is which
 //	               ──► a TLS handshake on each, if there are certificates
-//	               ──► P_CONNECTION_FEATURES both ways: level and features
-//	               ──► a TLS handshake on each and the features again, if both
+//	               ──► P_CONNECTION_FEATURES both ways: level and features, and
+//	                   between two of urbd P_HELLO: release and options (greeting.go)
+//	               ──► a TLS handshake on each and both packets again, if both
 //	                   encrypt without certificates (encryption.go)
 //	               ──► otherwise P_AUTH_CHALLENGE, P_AUTH_RESPONSE both ways, if there is a secret
 //	               ──► Result: two descriptors, out of Go's poller, nothing read ahead

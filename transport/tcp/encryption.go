@@ -12,10 +12,10 @@ import (
 	"github.com/urbd/urbd/transport/sealed"
 )
 
-// This file encrypts a connection for which there are no certificates. The nodes begin as DRBD does, so that a kernel or
-// urbd 0.4 notices nothing. If both feature packets have wire.FFEncrypts, a TLS handshake follows on the data
-// stream, in which Params.Secret authenticates the peer. The feature packets are then exchanged again, because anybody
-// could have changed the first ones.
+// This file encrypts a connection for which there are no certificates. The nodes begin as DRBD does, so that a kernel
+// notices nothing. If both greetings have wire.Encrypts, a TLS handshake follows on the data stream, in which
+// Params.Secret authenticates the peer. The nodes then greet each other again, because anybody could have changed the
+// first greetings.
 //
 // That handshake yields the secret of the connection. It authenticates every other socket: the control stream, further
 // paths, and the sockets of a renewal. So nobody can join sockets of different connections.

@@ -28,7 +28,7 @@ func (a *attempt) handshake(ctx context.Context) (*Result, error) {
 			return nil, err
 		}
 	}
-	theirs, err := a.features(ctx)
+	theirs, err := a.greet(ctx, nil)
 	if errors.Is(err, unix.EIO) { // an alert: a client is through before the server has judged it
 		return nil, fail(ErrTLSHandshake, "TLS handshake: the peer has broken it off, its log says why: %w", err)
 	}
@@ -38,12 +38,16 @@ func (a *attempt) handshake(ctx context.Context) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	l, err := a.p.agree(theirs)
+	if theirs.isMisread {
+		return nil, errMisread
+	}
+	common := a.options() & theirs.Options
+	l, err := a.p.agree(theirs, common)
 	if err != nil {
 		return nil, err
 	}
 	alg := a.p.CramAlg
-	if a.p.transportFlags()&theirs.Flags&wire.FFBareSecret != 0 {
+	if common&wire.BareSecret != 0 {
 		alg = "sha256"
 	}
 	if alg != "" && a.secret == nil { // Otherwise the keys have proved the secret.
@@ -53,25 +57,25 @@ func (a *attempt) handshake(ctx context.Context) (*Result, error) {
 	}
 	encrypted := a.p.TLS != nil || a.secret != nil
 	a.p.Log.Info().Bool("encrypted", encrypted).Msg("streams are ready")
-	return &Result{Data: -1, Control: -1, Version: l.Version, Features: l.Features, Resolve: a.resolve,
-		Encrypted: encrypted, Secret: a.secret, Renewable: encrypted && theirs.Flags&wire.FFRenewable != 0}, nil
+	return &Result{Data: -1, Control: -1, Version: l.Version, Features: l.Features, Release: theirs.Release, Resolve: a.resolve,
+		Encrypted: encrypted, Secret: a.secret, Renewable: encrypted && common&wire.Renewable != 0}, nil
 }
 
-// encryptIfOffered takes the features that the peer has sent in clear, and returns those that count.
-func (a *attempt) encryptIfOffered(ctx context.Context, theirs *wire.Features) (*wire.Features, error) {
-	if theirs.Flags&wire.FFEncrypts == 0 {
+// encryptIfOffered takes the greeting that the peer has sent in clear, and returns the one that counts.
+func (a *attempt) encryptIfOffered(ctx context.Context, theirs *greeting) (*greeting, error) {
+	if theirs.Options&wire.Encrypts == 0 {
 		if e := a.p.Encryption; e.Demanded || e.Joins != nil {
 			return nil, ErrPeerInClear
 		}
 		return theirs, nil
 	}
-	a.isDoubted = theirs.Flags&wire.FFDoubtsCaller != 0 && a.dialed && a.p.roams()
+	a.isDoubted = theirs.Options&wire.DoubtsCaller != 0 && a.dialed && a.p.roams()
 	err := a.encrypt(ctx)
 	if err != nil && a.isDoubted && !errors.Is(err, os.ErrDeadlineExceeded) && !errors.Is(err, io.EOF) {
 		return nil, fail(ErrAuthentication, "authentication: we call from an address that the peer does not know, and it has not accepted our shared-secret: %w", err)
 	}
 	if err == nil {
-		theirs, err = a.features(ctx)
+		theirs, err = a.greet(ctx, theirs.Features)
 	}
 	if err != nil && a.lacksSecret {
 		return nil, fail(ErrAuthentication, "authentication: the peer has a shared-secret, and we have none: %w", err)
@@ -79,69 +83,8 @@ func (a *attempt) encryptIfOffered(ctx context.Context, theirs *wire.Features) (
 	return theirs, err
 }
 
-// features exchanges P_CONNECTION_FEATURES, and returns the peer's. Mirrors drbd_do_features.
-func (a *attempt) features(ctx context.Context) (*wire.Features, error) {
-	p := a.p
-	flags := p.Features | p.transportFlags()
-	if a.doubtsCaller {
-		flags |= wire.FFDoubtsCaller
-	}
-	err := a.send(ctx, wire.Level{}, &wire.Packet{Code: wire.PConnectionFeatures, Features: &wire.Features{
-		ProtocolMin: p.MinVersion, ProtocolMax: p.MaxVersion, Flags: flags,
-		Sender: uint32(p.NodeID), Receiver: uint32(p.PeerNodeID)}})
-	if err != nil {
-		return nil, err
-	}
-	h, err := a.header(ctx, wire.Level{})
-	if err != nil {
-		return nil, err
-	}
-	if h.Code != wire.PConnectionFeatures {
-		return nil, refuse(ErrWrongPacket, "expected ConnectionFeatures packet, received: %v (0x%04x)", h.Code, uint16(h.Code))
-	}
-	var got wire.Packet
-	if err := a.body(ctx, h, wire.Level{}, &got); err != nil {
-		if _, ok := errors.AsType[*wire.Error](err); ok {
-			return nil, refuse(ErrWrongPacket, "expected ConnectionFeatures length: 72, received: %d", h.Length)
-		}
-		return nil, err
-	}
-	if (p.transportFlags()^got.Features.Flags)&wire.FFRenewal != 0 {
-		return nil, errors.New("one node renews the keys of a connection that the other one has lost")
-	}
-	return got.Features, nil
-}
-
-// transportFlags are the feature flags that concern only the transport.
-func (p *Params) transportFlags() (flags uint32) {
-	if p.TLS != nil {
-		flags |= wire.FFRenewable
-	}
-	if p.Encryption != nil {
-		flags |= wire.FFEncrypts | wire.FFRenewable
-	}
-	if p.Secret != "" && p.CramAlg == "" && !p.AnySecret {
-		flags |= wire.FFBareSecret
-	}
-	if p.Renewal {
-		flags |= wire.FFRenewal
-	}
-	return flags
-}
-
-// features84 are the features that count at DRBD 8.4's level. No flag that a release has offered may be added, because that
-// release drops it here, and the two nodes would disagree.
-const features84 = wire.Features84 | wire.FFFindings | wire.FFRanges | wire.FFSums | wire.FFGuesses
-
-// errPeerBefore04 is no Refused, so that the nodes connect by themselves once the peer is upgraded.
-var errPeerBefore04 = errors.New("the peer runs urbd 0.2 or 0.3, and this release connects to none before 0.4. Upgrade the peer to 0.4")
-
-// agree finds the level that both sides offer.
-func (p *Params) agree(f *wire.Features) (wire.Level, error) {
-	// 0.1 has no flag of urbd's own, and is treated as the DRBD 8.4 whose protocol it speaks.
-	if f.Flags&wire.FFStanding != 0 && f.Flags&wire.FFFindings == 0 {
-		return wire.Level{}, errPeerBefore04
-	}
+// agree finds the level that both sides offer. common are the options that both have.
+func (p *Params) agree(f *greeting, common wire.Options) (wire.Level, error) {
 	high := f.ProtocolMax
 	if high == 0 {
 		high = f.ProtocolMin
@@ -151,19 +94,16 @@ func (p *Params) agree(f *wire.Features) (wire.Level, error) {
 			p.MinVersion, p.MaxVersion, f.ProtocolMin, high)
 	}
 	l := wire.Level{Version: min(p.MaxVersion, high), Features: p.Features & f.Flags}
-	if f.Flags&wire.FFStanding == 0 {
-		l.Features &= wire.FeaturesOfDRBD
-	}
-	if l.Has(wire.FFPair) {
+	if common&wire.Pair != 0 {
 		l.Version = min(l.Version, level84)
 	}
 	if l.Version <= level84 {
-		l.Features &= features84
+		l.Features &= wire.Features84
 	}
-	may84 := p.Features&wire.FFStanding != 0 && p.Connections <= 1 && max(p.MinVersion, f.ProtocolMin) <= level84
+	may84 := p.Connections <= 1 && max(p.MinVersion, f.ProtocolMin) <= level84
 	switch {
 	case l.Version > level84 && l.Version < level118 && may84:
-		p.MaxVersion, p.Features = level84, p.Features&(features84|wire.FFStanding)
+		p.MaxVersion = level84
 		return l, fmt.Errorf("peer supports %d-%d, and I none of %d-%d: offering %d at most", f.ProtocolMin, high, level84+1, level118-1, level84)
 	case l.Version > level84 && l.Version < level118:
 		return l, refuse(ErrDialects, "incompatible DRBD dialects: I support %d-%d without %d-%d, peer supports %d-%d",
@@ -172,13 +112,13 @@ func (p *Params) agree(f *wire.Features) (wire.Level, error) {
 		return l, refuse(ErrDialects, "Peer supports protocols %d-%d, but multiple connections are only supported in protocol 110 and above",
 			f.ProtocolMin, high)
 	case l.Version >= level110 && (f.Sender != uint32(p.PeerNodeID) || f.Receiver != uint32(p.NodeID)):
-		if may84 && l.Has(wire.FFStanding) { // a pair that was set up where node-ids did not count
-			p.MaxVersion, p.Features = level84, p.Features&(features84|wire.FFStanding)
+		if may84 && f.Release != 0 { // a pair that was set up where node-ids did not count
+			p.MaxVersion = level84
 		}
 		return l, fmt.Errorf("peer presented a node_id of %d and expects %d, instead of %d and %d",
 			f.Sender, f.Receiver, p.PeerNodeID, p.NodeID)
 	}
-	p.Log.Info().Uint32("version", l.Version).Uint32("features", l.Features).
+	p.Log.Info().Uint32("version", l.Version).Uint32("features", l.Features).Uint32("peer_release_level", uint32(f.Release)).
 		Msgf("Handshake successful: Agreed network protocol version %d", l.Version)
 	return l, nil
 }

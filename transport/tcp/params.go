@@ -7,6 +7,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/transport/auth"
 	"github.com/urbd/urbd/transport/ktls"
 	"github.com/urbd/urbd/transport/lanes"
@@ -46,6 +47,7 @@ type Params struct {
 
 	MinVersion, MaxVersion uint32 // offered; default 100 to 101
 	Features               uint32 // offered, wire.FF*; default wire.Features84 if MaxVersion is 0
+	PrefersLevel101        bool   // An urbd that says the same is spoken to in DRBD 8.4's dialect.
 
 	Sndbuf, Rcvbuf int // sndbuf-size, rcvbuf-size in bytes, 0: the kernel's choice
 
@@ -58,16 +60,19 @@ type Params struct {
 	Log  zerolog.Logger
 
 	opening [wire.FirstHeaderLen]byte // Only Await sets it.
+
+	listensFirst bool // The peer of the last attempt speaks without waiting for us (greeting.go).
 }
 
 // Result is a connection that is ready for a transport.Link. The descriptors
 // are non-blocking, close-on-exec, and the caller's.
 type Result struct {
 	Data, Control int
-	Version       uint32 // agreed protocol version
-	Features      uint32 // agreed features
-	Resolve       bool   // RESOLVE_CONFLICTS: we accepted the control stream
-	Renewable     bool   // the connection is encrypted, and the peer takes part in a transport.Renewal
+	Version       uint32        // agreed protocol version
+	Features      uint32        // agreed features
+	Release       release.Level // of the peer, 0 if it is DRBD
+	Resolve       bool          // RESOLVE_CONFLICTS: we accepted the control stream
+	Renewable     bool          // the connection is encrypted, and the peer takes part in a transport.Renewal
 
 	Encrypted bool
 	Ciphers   sealed.Pair // If it has any, nothing may pass the descriptors without them. A transport.Renewal gives them to the Link.

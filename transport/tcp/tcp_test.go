@@ -450,9 +450,12 @@ func (w logWatch) Write(b []byte) (int, error) {
 
 // What lies between the two dialects is spoken by nobody today.
 func TestDialectsBetween(t *testing.T) {
-	p := Params{MinVersion: 100, MaxVersion: 118, NodeID: 1, PeerNodeID: 2}
 	for high, want := range map[uint32]uint32{101: 101, 110: 0, 117: 0, 118: 118, 124: 118} {
-		l, err := p.agree(&wire.Features{ProtocolMin: 86, ProtocolMax: high, Sender: 2, Receiver: 1})
+		p := Params{MinVersion: 100, MaxVersion: 118, NodeID: 1, PeerNodeID: 2}
+		if want == 0 {
+			p.Connections = 2 // A pair would fall back to 101, as TestDRBD90 shows.
+		}
+		l, err := p.agree(&greeting{Features: &wire.Features{ProtocolMin: 86, ProtocolMax: high, Sender: 2, Receiver: 1}}, 0)
 		var refused *Refused
 		if want == 0 && !errors.As(err, &refused) || want != 0 && (err != nil || l.Version != want) {
 			t.Errorf("a peer that speaks up to %d: %d, %v", high, l.Version, err)
@@ -464,7 +467,7 @@ func TestDialectsBetween(t *testing.T) {
 func TestLaterDialect(t *testing.T) {
 	p := Params{MinVersion: 100, MaxVersion: 124, Features: wire.Features84, NodeID: 1, PeerNodeID: 2}
 	for _, high := range []uint32{124, 125, 200} {
-		l, err := p.agree(&wire.Features{ProtocolMin: 86, ProtocolMax: high, Flags: 0xffff, Sender: 2, Receiver: 1})
+		l, err := p.agree(&greeting{Features: &wire.Features{ProtocolMin: 86, ProtocolMax: high, Flags: 0xffff, Sender: 2, Receiver: 1}}, 0)
 		if want := (wire.Level{Version: 124, Features: wire.Features84}); err != nil || l != want {
 			t.Errorf("a peer that speaks up to %d: %+v, %v; want %+v", high, l, err, want)
 		}

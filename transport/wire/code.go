@@ -87,33 +87,37 @@ const (
 	PEnableReplicationNext Code = 0x58
 	PEnableReplication     Code = 0x59
 
-	// PStanding is urbd's own, with FFStanding: where a node of a cluster stands, in Packet.Bytes.
+	// The packets from here to PWriteIntent are urbd's own. Only a peer that has shown that it is urbd gets them.
+
+	// PHello follows the feature packet, and has a Hello in Packet.Bytes. Only the handshake sees it.
+	PHello Code = 0x7500
+	// PStanding says where a node of a cluster stands, in Packet.Bytes.
 	PStanding Code = 0x7501
-	// PAbsence is too: the sender's engine ends as planned, and another one is about to connect.
+	// PAbsence says that the sender's engine ends as planned, and that another one is about to connect.
 	PAbsence Code = 0x7502
-	// PNewSocket is urbd's own, with FFRenewable: the stream goes on in a new socket. Only transports see it.
+	// PNewSocket says that the stream goes on in a new socket. Only transports see it.
 	PNewSocket Code = 0x7503
-	// PVote is urbd's own, with FFRecord: a node's part in the record of a volume, in Packet.Bytes.
+	// PVote has a node's part in the record of a volume, in Packet.Bytes.
 	PVote Code = 0x7504
-	// PTally is urbd's own, with FFTally: how many transactions the activity logs of both nodes have had, in Packet.Bytes.
+	// PTally says how many transactions the activity logs of both nodes have had, in Packet.Bytes.
 	PTally Code = 0x7505
-	// PRSSplit is urbd's own, with FFSplit. It cancels a P_RS_THIN_REQ whose range is to be asked for in
-	// parts. Packet.BlockID has a bit for each piece of the range, which is set if the piece has data.
+	// PRSSplit cancels a P_RS_THIN_REQ whose range is to be asked for in parts. Packet.BlockID has a bit for each
+	// piece of the range, which is set if the piece has data.
 	PRSSplit Code = 0x7510
-	// PFound is urbd's own, with FFFindings: a verify between the sender and a third node has found that the range differs.
+	// PFound says that a verify between the sender and a third node has found that the range differs.
 	PFound Code = 0x7511
-	// PRSKept is too. It answers a resync request without data, because both nodes keep their versions of the block.
+	// PRSKept answers a resync request without data, because both nodes keep their versions of the block.
 	PRSKept Code = 0x7512
-	// PLook is urbd's own, with FFLooks: the receiver is to read a range after all earlier writes to it.
+	// PLook has the receiver read a range after all earlier writes to it.
 	PLook Code = 0x7513
-	// PLookReply is too. It has the digest of that range, or says why there is none.
+	// PLookReply has the digest of that range, or says why there is none.
 	PLookReply Code = 0x7514
-	// PNote is too. Packet.Bytes is a message from one daemon to another, which the core does not see.
+	// PNote has a message from one daemon to another in Packet.Bytes, which the core does not see.
 	PNote Code = 0x7515
-	// PRSGuessed is urbd's own, with FFGuesses. It comes before the answer to a resync request. Packet.BlockID has a bit for
-	// each piece of the range, which is set if only a crash has marked the piece.
+	// PRSGuessed comes before the answer to a resync request. Packet.BlockID has a bit for each piece of the range,
+	// which is set if only a crash has marked the piece.
 	PRSGuessed Code = 0x7516
-	// PWriteIntent is urbd's own, with FFWriteIntent: a write to the range waits for the sender's activity log.
+	// PWriteIntent says that a write to the range waits for the sender's activity log.
 	PWriteIntent Code = 0x7520
 
 	PInitialMeta        Code = 0xfff1

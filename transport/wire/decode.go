@@ -67,7 +67,7 @@ func (p *Packet) decodeBody(b []byte, l Level, y Layout) error {
 		p.Barrier, p.SetSize = be.Uint32(b), be.Uint32(b[4:])
 	case layoutStable:
 		p.BlockID, p.Youngest, p.SetSize = be.Uint64(b), be.Uint64(b[8:]), be.Uint32(b[16:])
-	case layoutChallenge, layoutResponse, layoutStanding, layoutVote, layoutTally, layoutNote:
+	case layoutChallenge, layoutResponse, layoutStanding, layoutVote, layoutTally, layoutNote, layoutHello:
 		p.Bytes = b
 	case layoutBitmap, layoutRLE:
 		p.Bytes = tail(b)

@@ -66,7 +66,7 @@ func (p *Packet) appendBody(b []byte, l Level, y Layout) []byte {
 		return be.AppendUint32(be.AppendUint32(b, p.Barrier), p.SetSize)
 	case layoutStable:
 		return p.appendStable(b)
-	case layoutChallenge, layoutResponse, layoutStanding, layoutVote, layoutTally, layoutNote, layoutBitmap, layoutRLE:
+	case layoutChallenge, layoutResponse, layoutStanding, layoutVote, layoutTally, layoutNote, layoutHello, layoutBitmap, layoutRLE:
 		return append(b, p.Bytes...)
 	}
 	return p.appendSmall(b, l, y)

@@ -145,14 +145,8 @@ func (l Level) bounds(y Layout) (low, high uint32) {
 			size += queueLimitsLen
 		}
 		return size, size
-	case layoutVote:
-		if l.Has(FFCounters) {
-			size += voteCountersLen
-		}
-	case layoutTally:
-		if l.Has(FFCounters) {
-			size += tallyFlagsLen
-		}
+	case layoutHello:
+		return size, MaxNote
 	case layoutSyncParam:
 		return l.syncParamBounds()
 	case layoutUUIDs110:

@@ -8,7 +8,7 @@ type Level struct {
 	DigestLen int    // bytes of the data integrity digest, 0 = none; at most MaxDigest
 }
 
-// Feature flags of P_CONNECTION_FEATURES, DRBD_FF_*.
+// Feature flags of P_CONNECTION_FEATURES, DRBD_FF_*. The word is DRBD's: what urbd adds follows from the level of a release.
 const (
 	FFTrim                     = 0x001 // P_TRIM
 	FFThinResync               = 0x002 // P_RS_THIN_REQ, P_RS_DEALLOCATED
@@ -21,65 +21,11 @@ const (
 	FFBMBlockShift             = 0x100 // bitmap granularity in P_SIZES
 	FFReconcileReconnect       = 0x200 // P_PEER_DAGTAG during the connect handshake
 
-	// FFDoubtsCaller is urbd's own, at any level: the receiver has called from an address that the sender does not know. It
-	// is the server of the TLS handshakes that follow, so that it has to prove the secret first.
-	FFDoubtsCaller = 1 << 14
-
-	// FFStanding is urbd's own, far from DRBD's: P_STANDING, P_ABSENCE. A kernel ignores it.
-	FFStanding = 1 << 30
-
-	// FFPair is urbd's own, too: the resource is a plain pair that is held back. If both say so they speak level 101.
-	FFPair = 1 << 29
-
-	// FFRenewable is urbd's own, at any level: the sender can move an encrypted connection to new
-	// sockets, with P_NEW_SOCKET. FFRenewal says that the sockets of this handshake are such new ones.
-	FFRenewable = 1 << 28
-	FFRenewal   = 1 << 27
-
-	// FFRecord is urbd's own: the sender stores votes, and knows P_VOTE.
-	FFRecord = 1 << 26
-
-	// FFSplit is urbd's own: the sender knows P_RS_SPLIT.
-	FFSplit = 1 << 25
-
-	// FFTally is urbd's own: the sender knows P_TALLY.
-	FFTally = 1 << 24
-
-	// FFLeftBehind is urbd's own: the sender sets StateLeftBehind, so a Primary may wait for that flag.
-	FFLeftBehind = 1 << 23
-
-	// FFEncrypts is urbd's own, at any level: the sender encrypts without certificates. If both say so, a TLS handshake
-	// follows, and the feature packets are exchanged again behind it.
-	FFEncrypts = 1 << 22
-
-	// FFBareSecret is urbd's own, at any level: the sender has a shared-secret and no cram-hmac-alg. If both say so, they
-	// authenticate as with sha256, where DRBD would leave the secret unchecked.
-	FFBareSecret = 1 << 21
-
-	// FFFindings is urbd's own, at any level: the sender keeps what a verify has found out of its bitmap, and knows
-	// P_FOUND and P_RS_KEPT.
-	FFFindings = 1 << 20
-
-	// FFRanges is urbd's own, at any level: a request of a verify may cover several blocks, and then counts only if they are equal.
-	FFRanges = 1 << 13
-
-	// FFGuesses is urbd's own, at any level: the sender knows P_RS_GUESSED.
-	FFGuesses = 1 << 12
-
-	// FFLooks is urbd's own, at any level: the sender knows P_LOOK, P_LOOK_REPLY and P_NOTE.
-	FFLooks = 1 << 19
-
-	// FFWriteIntent is urbd's own: the sender knows P_WRITE_INTENT.
-	FFWriteIntent = 1 << 17
-
-	// FFSums is urbd's own, at any level: the sender knows DDSFHasSums and DDSFKeepsSize.
-	FFSums = 1 << 11
-
 	// Features84 is what the 8.4.11 kernel offers.
 	Features84 = FFTrim | FFThinResync | FFWSame | FFWZeroes
 
-	// FeaturesOfDRBD are the bits above that have DRBD's meaning. A kernel that sets any other bit means something else by it.
-	FeaturesOfDRBD = FFReconcileReconnect<<1 - 1
+	// FeaturesOfUrbd are the features of DRBD that urbd has.
+	FeaturesOfUrbd = Features84 | FF2PCV2
 )
 
 // Bounds of what a peer may send, in bytes.

@@ -105,10 +105,10 @@ const (
 	DPWSame          = 0x200 // never sent
 	DPZeroes         = 0x400 // P_ZEROES
 
-	// DPUnordered is urbd's own, sent only with FFStanding: the write need not wait for earlier epochs.
+	// DPUnordered is urbd's own, sent only to urbd: the write need not wait for earlier epochs.
 	DPUnordered = 1 << 30
 )
 
-// AckStable is urbd's own, sent only with FFStanding: in the Size of the ack of an application's
+// AckStable is urbd's own, sent only to urbd: in the Size of the ack of an application's
 // write, which is whole sectors, it says that the write is on stable storage.
 const AckStable = 1

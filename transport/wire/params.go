@@ -18,6 +18,9 @@ type Features struct {
 	Flags       uint32 // FFTrim and so on
 	Sender      uint32 // own node id, 0 from 8.4
 	Receiver    uint32 // node id expected of the peer, 0 from 8.4
+
+	// Mark is the last of the words that DRBD reserves, sends as zero, and ignores. It is MarkOfUrbd or 0 from urbd.
+	Mark uint64
 }
 
 func (f *Features) append(b []byte) []byte {
@@ -26,7 +29,7 @@ func (f *Features) append(b []byte) []byte {
 	b = be.AppendUint32(b, f.ProtocolMax)
 	b = be.AppendUint32(b, f.Sender)
 	b = be.AppendUint32(b, f.Receiver)
-	return append(b, make([]byte, 52)...)
+	return be.AppendUint64(append(b, make([]byte, 44)...), f.Mark)
 }
 
 func decodeFeatures(b []byte) *Features {
@@ -36,6 +39,7 @@ func decodeFeatures(b []byte) *Features {
 		ProtocolMax: be.Uint32(b[8:]),
 		Sender:      be.Uint32(b[12:]),
 		Receiver:    be.Uint32(b[16:]),
+		Mark:        be.Uint64(b[64:]),
 	}
 }
 
@@ -186,7 +190,7 @@ const (
 	// DDSFNewDisk is urbd's own. The sender's disk is new, so its size is not one that the volume has ever had.
 	DDSFNewDisk = 1 << 15
 
-	// These two are urbd's own, with FFSums.
+	// These two are urbd's own, sent only to urbd.
 	DDSFHasSums   = 1 << 14 // The sender's disk keeps room for checksums, and gives them up rather than be too small.
 	DDSFKeepsSize = 1 << 13 // The sender has or uses data in the whole of its present size, and refuses a smaller disk.
 

@@ -143,7 +143,7 @@ func drawParam(t *rapid.T, p *Packet, y Layout, l Level) {
 		p.Bytes = drawBytes(t, 2, 100)
 		p.Bytes[0] = p.Bytes[0]&^rleCodeMask | rleVLIBits
 	case layoutFeatures:
-		p.Features = &Features{any32.Draw(t, "min"), any32.Draw(t, "max"), any32.Draw(t, "flags"), any32.Draw(t, "sender"), any32.Draw(t, "receiver")}
+		p.Features = &Features{any32.Draw(t, "min"), any32.Draw(t, "max"), any32.Draw(t, "flags"), any32.Draw(t, "sender"), any32.Draw(t, "receiver"), rapid.Uint64().Draw(t, "mark")}
 	case layoutProtocol:
 		p.Protocol = drawProtocol(t, l)
 	case layoutSyncParam:

@@ -21,11 +21,11 @@ const (
 	StateSuspFen StateWord = 1 << 22 // suspended, fencing
 	StateQuorum  StateWord = 1 << 23 // from level 110 on
 
-	// StateCacheInDoubt is urbd's own, sent only with FFStanding. It says that the sender's data may have lost
+	// StateCacheInDoubt is urbd's own, sent only to urbd. It says that the sender's data may have lost
 	// writes with a volatile cache since a Primary last wrote to them.
 	StateCacheInDoubt StateWord = 1 << 30
 
-	// StateLeftBehind is urbd's own, sent only with FFLeftBehind. It tells the Primary of a pair, which has no disk,
+	// StateLeftBehind is urbd's own, sent only to urbd. It tells the Primary of a pair, which has no disk,
 	// that its lost disk can no longer pass for equal to the sender's. Either the sender has stored a generation
 	// which that disk does not have, or the sender's disk is not UpToDate, and the Primary does not rely on it.
 	StateLeftBehind StateWord = 1 << 29

@@ -81,6 +81,7 @@ const (
 	layoutTally                     // the same
 	layoutLook                      // p_block_req with flags in its pad, perhaps a digest
 	layoutNote                      // bytes that the daemon reads
+	layoutHello                     // Hello, and whatever a later release appends
 )
 
 // layouts holds the name of each structure and its fixed size in bytes, digest
@@ -129,10 +130,11 @@ var layouts = [...]struct {
 	layoutFlushNode:   {"p_flush_requests_ack", 12},
 	layoutEnable:      {"p_enable_replication", 4},
 	layoutStanding:    {"standing", 96},
-	layoutVote:        {"vote", 272},
-	layoutTally:       {"tally", 48},
+	layoutVote:        {"vote", 312},
+	layoutTally:       {"tally", 52},
 	layoutLook:        {"look", 24},
 	layoutNote:        {"note", 0},
+	layoutHello:       {"hello", helloLen},
 }
 
 // String returns the name of the structure.
@@ -255,19 +257,20 @@ var (
 
 // These are not DRBD's, and not in its catalogue.
 var (
-	standing  = Row{"P_STANDING", Data, ScopeVolume, layoutStanding, 118, 0, FFStanding, false}
-	vote      = Row{"P_VOTE", Data | Control, ScopeVolume, layoutVote, 118, 0, FFRecord, false}
-	tally     = Row{"P_TALLY", Data, ScopeVolume, layoutTally, 118, 0, FFTally, false}
-	absence   = Row{"P_ABSENCE", Control, ScopeConnection, layoutEmpty, 118, 0, FFStanding, true}
-	rsSplit   = Row{"P_RS_SPLIT", Control, ScopeVolume, layoutBlockAck, 0, 0, FFSplit, true}
-	found     = Row{"P_FOUND", Data, ScopeVolume, layoutBlockDesc, 0, 0, FFFindings, true}
-	rsGuessed = Row{"P_RS_GUESSED", Data, ScopeVolume, layoutBlockAck, 0, 0, FFGuesses, true}
-	rsKept    = Row{"P_RS_KEPT", Data, ScopeVolume, layoutBlockDesc, 0, 0, FFFindings, true}
-	look      = Row{"P_LOOK", Data, ScopeVolume, layoutLook, 0, 0, FFLooks, true}
-	lookReply = Row{"P_LOOK_REPLY", Data, ScopeVolume, layoutLook, 0, 0, FFLooks, true}
-	note      = Row{"P_NOTE", Data, ScopeConnection, layoutNote, 0, 0, FFLooks, true}
-	intent    = Row{"P_WRITE_INTENT", Data, ScopeVolume, layoutBlockDesc, 118, 0, FFWriteIntent, true}
-	newSocket = Row{"P_NEW_SOCKET", Data | Control, ScopeConnection, layoutEmpty, 0, 0, FFRenewable, true}
+	hello     = Row{"P_HELLO", Data, ScopeConnection, layoutHello, 0, 0, 0, false}
+	standing  = Row{"P_STANDING", Data, ScopeVolume, layoutStanding, 118, 0, 0, false}
+	vote      = Row{"P_VOTE", Data | Control, ScopeVolume, layoutVote, 118, 0, 0, false}
+	tally     = Row{"P_TALLY", Data, ScopeVolume, layoutTally, 118, 0, 0, false}
+	absence   = Row{"P_ABSENCE", Control, ScopeConnection, layoutEmpty, 118, 0, 0, true}
+	rsSplit   = Row{"P_RS_SPLIT", Control, ScopeVolume, layoutBlockAck, 0, 0, 0, true}
+	found     = Row{"P_FOUND", Data, ScopeVolume, layoutBlockDesc, 0, 0, 0, true}
+	rsGuessed = Row{"P_RS_GUESSED", Data, ScopeVolume, layoutBlockAck, 0, 0, 0, true}
+	rsKept    = Row{"P_RS_KEPT", Data, ScopeVolume, layoutBlockDesc, 0, 0, 0, true}
+	look      = Row{"P_LOOK", Data, ScopeVolume, layoutLook, 0, 0, 0, true}
+	lookReply = Row{"P_LOOK_REPLY", Data, ScopeVolume, layoutLook, 0, 0, 0, true}
+	note      = Row{"P_NOTE", Data, ScopeConnection, layoutNote, 0, 0, 0, true}
+	intent    = Row{"P_WRITE_INTENT", Data, ScopeVolume, layoutBlockDesc, 118, 0, 0, true}
+	newSocket = Row{"P_NEW_SOCKET", Data | Control, ScopeConnection, layoutEmpty, 0, 0, 0, true}
 )
 
 // rowOf returns nil for a number that nobody assigned.
@@ -279,6 +282,8 @@ func rowOf(c Code) *Row {
 		return nil
 	}
 	switch c {
+	case PHello:
+		return &hello
 	case PStanding:
 		return &standing
 	case PVote:

@@ -44,7 +44,7 @@ func (t *TCP) Dial(ctx context.Context, node uint8) (*engine.Streams, error) {
 	case err != nil:
 		return nil, err
 	}
-	s := &engine.Streams{Data: r.Data, Control: r.Control, Version: r.Version, Features: r.Features, Resolve: r.Resolve}
+	s := &engine.Streams{Data: r.Data, Control: r.Control, Version: r.Version, Features: r.Features, Release: r.Release, Resolve: r.Resolve}
 	switch { // The owner brings the ciphers to the link.
 	case r.Lanes != nil: // Lanes renew their own keys.
 		s.Owner = r.Lanes

@@ -21,7 +21,6 @@ import (
 type Params struct {
 	Address  string // As ParseAddress returns it.
 	Key      Key
-	Features uint32
 	Resource *Resource // It must have passed its Check.
 
 	// Path gives the network namespace. Its addresses are not used: the way to a witness is seldom the one to the peer.
@@ -92,14 +91,11 @@ func (d *dialer) report(ctx context.Context, err error) {
 // begin says hello, and starts the link.
 func (d *dialer) begin(ctx context.Context, c provedConn) (*Link, error) {
 	defer context.AfterFunc(ctx, func() { _ = c.tcp.Close() })()
-	w, err := greet(c.secure, Hello{Wish: WishLink, Version: Version, Features: d.Features, Resource: d.Resource})
+	w, err := greet(c.secure, Hello{Wish: WishLink, Resource: d.Resource})
 	if err != nil {
 		return nil, err
 	}
-	if w.Version != Version {
-		return nil, fmt.Errorf("it speaks protocol level %d, and not %d", w.Version, Version)
-	}
-	return start(c, w.Features&d.Features, d.Resource)
+	return start(c, w.Level(), d.Resource)
 }
 
 // offer has the other end of c prove the key, and hands the connection to Dial. The error of the hello goes to outcome.

@@ -11,13 +11,15 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/internal/release"
 )
 
 // A Link is a server's connection to its witness. Its owner gets a Unix socket for each of DRBD's streams, and uses them as
 // it would use TCP sockets. A Link has no Close: it ends when the owner has closed both.
 type Link struct {
-	Data, Control int // They do not block, are closed on exec, and are the owner's.
-	Features      uint32
+	Data, Control int           // They do not block, are closed on exec, and are the owner's.
+	Release       release.Level // Of the witness.
 
 	provedConn
 	streams [2]*net.UnixConn // Our ends, by Channel.
@@ -33,8 +35,8 @@ const linger = 3 * time.Second
 // stalledAfter ends a link whose witness takes nothing. A write that waits could not notice that the owner has gone.
 const stalledAfter = time.Minute
 
-func start(c provedConn, features uint32, r *Resource) (_ *Link, err error) {
-	l := &Link{Features: features, provedConn: c, described: MessageFrame(r), changed: make(chan struct{}, 1)}
+func start(c provedConn, level release.Level, r *Resource) (_ *Link, err error) {
+	l := &Link{Release: level, provedConn: c, described: MessageFrame(r), changed: make(chan struct{}, 1)}
 	if l.Data, l.streams[Data], err = socketPair(); err != nil {
 		return nil, err
 	}

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/urbd/urbd/internal/release"
 )
 
 // These texts were stored by release 0.5, and have to go on meaning the same.
@@ -152,8 +154,8 @@ func TestLink(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	l, err := Dial(ctx, Params{Address: address, Key: key, Features: 0x0f, Resource: &Resource{Name: "payroll"}, Calls: calls, Trouble: func(err error) { t.Error(err) }})
-	if err != nil || l.Features != 0x0f {
+	l, err := Dial(ctx, Params{Address: address, Key: key, Resource: &Resource{Name: "payroll"}, Calls: calls, Trouble: func(err error) { t.Error(err) }})
+	if err != nil || l.Release != release.Level05 {
 		t.Fatalf("%+v: %v", l, err)
 	}
 	expect := func(want string) {

@@ -5,6 +5,9 @@ import (
 	"fmt"
 	"net/netip"
 	"strings"
+
+	"github.com/urbd/urbd/internal/release"
+	"github.com/urbd/urbd/transport/wire"
 )
 
 // This file has the messages, which are JSON. A reader passes over keys that it does not know.
@@ -22,19 +25,32 @@ const (
 // Version is the level of DRBD's protocol that a link carries.
 const Version = 124
 
+// Greeting is what each end says of itself in its first message.
+type Greeting struct {
+	Release release.Level `json:"release,omitempty"`
+
+	// Only 0.5 reads these two. They are the level of DRBD's protocol, and the feature flags.
+	Version  uint32 `json:"version,omitempty"`
+	Features uint32 `json:"features,omitempty"`
+}
+
+// Ours is the greeting of this program.
+var Ours = Greeting{Release: release.Current, Version: Version, Features: wire.FeaturesOfUrbd | wire.FFWitness05}
+
+// Level returns the level of the release that has sent g. No release before 0.5 knows of witnesses.
+func (g Greeting) Level() release.Level { return release.Of(g.Release, true) }
+
 // Hello is a caller's first message.
 type Hello struct {
-	Wish     Wish      `json:"wish"`
-	Version  uint32    `json:"version,omitempty"`  // The highest level that the server speaks.
-	Features uint32    `json:"features,omitempty"` // What it offers, as wire.FF* flags.
+	Wish Wish `json:"wish"`
+	Greeting
 	Resource *Resource `json:"resource,omitempty"`
 }
 
 // Welcome answers a Hello. It has no text, because a server shows nothing that a witness has worded.
 type Welcome struct {
-	Refusal  Refusal `json:"refusal,omitempty"`
-	Version  uint32  `json:"version,omitempty"`
-	Features uint32  `json:"features,omitempty"`
+	Refusal Refusal `json:"refusal,omitempty"`
+	Greeting
 }
 
 // A Refusal is why a witness turns a caller away.

@@ -7,6 +7,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/transport/ktls"
 	"github.com/urbd/urbd/transport/tcpstate"
 )
@@ -141,10 +142,14 @@ func TurnAway(c net.Conn) {
 
 // greet sends a Hello, and returns the answer unless that is a refusal.
 func greet(secure net.Conn, hello Hello) (w Welcome, err error) {
+	hello.Greeting = Ours
 	if _, err := secure.Write(MessageFrame(hello)); err != nil {
 		return w, err
 	}
 	if err := ReadMessage(secure, &w); err != nil {
+		return w, err
+	}
+	if err := release.Accept("the witness", w.Level()); err != nil {
 		return w, err
 	}
 	if w.Refusal != "" {

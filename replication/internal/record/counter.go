@@ -28,7 +28,7 @@ func (c Counts) lack(seen uint64) bool {
 }
 
 // Counters is what a node keeps on stable storage for rule 42. It is stored apart from the vote, so no record waits
-// for it, and urbd 0.4 leaves it as it is.
+// for it.
 type Counters struct {
 	Own OwnCounter
 
@@ -95,9 +95,6 @@ func (n *Node) countsOf(id Identity) Counts {
 
 // compareCounters holds the counters in a report against ours. It reports whether the peer's vote was set back.
 func (n *Node) compareCounters(peer int, r *Report) (isSetBack bool) {
-	if !r.HasCounters {
-		return false
-	}
 	if r.Seen.Identity == n.vote.Identity && n.countsOf(n.vote.Identity).lack(r.Seen.Count) && n.obeys(ruleCounter) {
 		n.giveUpVote()
 	}

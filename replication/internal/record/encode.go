@@ -11,11 +11,8 @@ import (
 // This file has the bytes of reports and votes. All numbers are big-endian. Both have the fields about two
 // Primaries behind the others.
 
-// ReportSize is the size of a P_VOTE without counters.
-const ReportSize = 272
-
-// countersSize is what they add. Both nodes have to know of them.
-const countersSize = 40
+// ReportSize is the size of a P_VOTE.
+const ReportSize = 312
 
 // coder encodes or decodes fields, one after the other, so that one list of fields serves both directions.
 // left is the part of the buffer that it has not used yet, and reads is true if it decodes.
@@ -85,7 +82,7 @@ func (r *Record) codePair(c *coder) {
 // packet is what a P_VOTE has beside the report.
 type packet struct {
 	serial   uint64
-	reserved uint64 // It is sent as zero, and ignored. 0.4 sends other values.
+	reserved uint64 // It is sent as zero, and ignored.
 	flags    uint8  // It has alwaysSet, and Report.flags in the bits above that.
 }
 
@@ -119,14 +116,12 @@ func (r *Report) code(c *coder, p *packet) {
 	c.u64(&r.Consent.Fresh)
 	c.u32(&r.Consent.Misses)
 
-	if r.HasCounters {
-		c.u64(&r.VoteCounts.Latest)
-		c.u64(&r.VoteCounts.LeapFrom)
-		c.u64(&r.VoteCounts.LeapTo)
-		c.u32((*uint32)(&r.Seen.Identity))
-		c.u64(&r.Seen.Count)
-		c.u32(&r.Ticks)
-	}
+	c.u64(&r.VoteCounts.Latest)
+	c.u64(&r.VoteCounts.LeapFrom)
+	c.u64(&r.VoteCounts.LeapTo)
+	c.u32((*uint32)(&r.Seen.Identity))
+	c.u64(&r.Seen.Count)
+	c.u32(&r.Ticks)
 }
 
 // Encode returns the body of a P_VOTE. Of two reports the one with the higher serial number is the later one.
@@ -137,11 +132,8 @@ func (r *Report) Encode(serial uint64) []byte {
 			p.flags |= 2 << i
 		}
 	}
-	b := make([]byte, ReportSize+countersSize)
+	b := make([]byte, ReportSize)
 	r.code(&coder{left: b}, &p)
-	if !r.HasCounters {
-		return b[:ReportSize]
-	}
 	return b
 }
 
@@ -151,7 +143,6 @@ func DecodeReport(b []byte) (r Report, serial uint64, err error) {
 		return r, 0, fmt.Errorf("it has %d bytes, and needs %d", len(b), ReportSize)
 	}
 	var p packet
-	r.HasCounters = len(b) >= ReportSize+countersSize
 	r.code(&coder{left: b, reads: true}, &p)
 	for i, flag := range r.flags() {
 		*flag = p.flags&(2<<i) != 0

@@ -37,15 +37,9 @@ type Report struct {
 	Consent  Consent
 
 	// These are about votes that were set back (rule 42).
-	HasCounters bool    // The sender knows of the next three fields. A peer that does not is not judged.
-	VoteCounts  Counts  // The stored counts of the sender's vote.
-	Seen        Counter // The highest counter that the sender has heard from the receiver.
-	Ticks       uint32  // It changes while the sender's volume is written. The caller sets it, and no rule reads it.
-}
-
-// DropCounters makes r a report for a peer that knows of no counters.
-func (r *Report) DropCounters() {
-	r.HasCounters, r.VoteCounts, r.Seen, r.Ticks = false, Counts{}, Counter{}, 0
+	VoteCounts Counts  // The stored counts of the sender's vote.
+	Seen       Counter // The highest counter that the sender has heard from the receiver.
+	Ticks      uint32  // It changes while the sender's volume is written. The caller sets it, and no rule reads it.
 }
 
 func (r Report) String() string {
@@ -59,7 +53,7 @@ func (n *Node) ReportTo(peer int) Report {
 		Ended: n.vote.Ended, Newest: n.newest, Claims: n.term(), Serves: n.serves(), Loyal: n.isLoyalTo(peer),
 		Free: n.mayPromise(peer), Broken: n.store.broken, StartsOver: n.disk.startsOver, Ask: n.lease.ask,
 		Stays: n.stays(), Joins: n.joins(peer), IsSecond: n.pair.beside != 0,
-		HasCounters: true, VoteCounts: n.countsOf(n.vote.Identity), Seen: n.counters.Seen[peer]}
+		VoteCounts: n.countsOf(n.vote.Identity), Seen: n.counters.Seen[peer]}
 	if g := n.grantOf(peer); r.Loyal && g != nil {
 		r.Grant = g.number
 	}
@@ -105,7 +99,7 @@ func (n *Node) IsNews(r *Report) bool {
 		return theirs.Exists() && theirs.Lineage != n.vote.Ended
 	}
 	isLater := theirs.Lineage == n.newest.Lineage && n.newest.before(theirs.Position) || max(r.Promised, theirs.Term) > n.highest
-	isOurCount := r.HasCounters && r.Seen.Identity == n.vote.Identity
+	isOurCount := r.Seen.Identity == n.vote.Identity
 	return isLater || r.Ended == n.newest.Lineage || isOurCount && n.countsOf(n.vote.Identity).lack(r.Seen.Count)
 }
 

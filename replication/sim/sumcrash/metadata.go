@@ -79,7 +79,7 @@ func (l *life) readPlan() {
 	l.plan, l.mayLoseSeal = *plan, plan.IsNew // The Guard has yet to write the label.
 }
 
-// letOthersWrite plays an older release or kernel DRBD, which erase the seal and know nothing of checksums. They may let
+// letOthersWrite plays kernel DRBD, which erases the seal and knows nothing of checksums. It may let
 // the volume grow over the area, which then has to get room elsewhere.
 func (l *life) letOthersWrite() {
 	l.tracef("another program writes")
