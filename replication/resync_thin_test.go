@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/urbd/urbd/internal/release"
+	"github.com/urbd/urbd/replication/internal/uuid9"
 	"github.com/urbd/urbd/replication/internal/syncrate"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
@@ -15,8 +16,8 @@ import (
 func (r *rig) thin() {
 	r.d().limits.Thin = true
 	r.n().release, r.n().version = release.Current, 118 // The first level with P_RS_SPLIT.
-	if r.p().repl == state.SyncTarget {
-		r.p().peerRepl = uint8(state.SyncSource) // At that level a source says that it has begun.
+	if r.p().repl == state.SyncTarget { // At that level a source has told its generations, and that it has begun.
+		r.p().exchange().said, r.p().peerRepl = &uuid9.Said{Current: r.d().lineage.Current()}, uint8(state.SyncSource)
 	}
 }
 
@@ -79,7 +80,7 @@ func TestThinTargetWritesOnlyData(t *testing.T) {
 }
 
 // Beside a kernel, no request is larger than before, whatever the answers are.
-func TestThinTargetBesideOlderSource(t *testing.T) {
+func TestThinTargetBesideKernel(t *testing.T) {
 	r := newRig(t)
 	r.target(rigBits)
 	r.d().limits.Thin = true

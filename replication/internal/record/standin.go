@@ -53,7 +53,7 @@ func (n *Node) standInAfter(node int, f *Facts) StandIn {
 }
 
 // A stand-in is stored and sent in the identities of the first five nodes that are no voters, together with the record's
-// position. Release 0.3 ignores those, and needs both voters. It copies them into its own later records, where the position
+// position. A vote that release 0.3 has stored may have those words in a later record, where the position
 // shows that they no longer count.
 
 // packedStandIn returns the five words of the record's stand-in.
