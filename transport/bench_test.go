@@ -98,8 +98,8 @@ func TestNoAllocation(t *testing.T) {
 // thread: the packets of depth writes under way at a time.
 func BenchmarkWrite(b *testing.B) { benchmarkWrite(b, tcpStreams) }
 
-// BenchmarkSealedWrite is the same where the Links encrypt.
-func BenchmarkSealedWrite(b *testing.B) {
+// BenchmarkEncryptedWrite is the same where the Links encrypt.
+func BenchmarkEncryptedWrite(b *testing.B) {
 	benchmarkWrite(b, func(t testing.TB) (x, y [2]int) {
 		x, y = tcpStreams(t)
 		giveCiphers(t, x, y)

@@ -18,7 +18,7 @@
 //
 // With Options.Lanes each stream is spread over several sockets: spread.go.
 //
-// Both bring the ciphers of sockets that the Link has to encrypt itself: sealing.go. crypto/tls
+// Both bring the ciphers of sockets that the Link has to encrypt itself: encrypt.go. crypto/tls
 // allocates a few bytes for each record that it opens.
 //
 // Making the connection (listening, crossed connects, features, authentication)

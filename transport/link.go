@@ -68,14 +68,14 @@ var lives atomic.Uint32
 // reader receives one stream.
 type reader struct {
 	parser
-	fd      int
-	opener  *opener // of fd
-	index   uint32
-	flying  bool // a RECV is in the ring
-	drained bool // the last one left nothing in the socket
-	behind  bool // the last one into a payload left something: the next payload is likely to be there
-	kicked  bool // a Nop is in the ring
-	ended   bool // the peer will send nothing more
+	fd        int
+	decrypter *decrypter // of fd
+	index     uint32
+	flying    bool // a RECV is in the ring
+	drained   bool // the last one left nothing in the socket
+	behind    bool // the last one into a payload left something: the next payload is likely to be there
+	kicked    bool // a Nop is in the ring
+	ended     bool // the peer will send nothing more
 
 	received uint32 // RECVs, see lateAcks
 	bytes    uint64 // that they brought
@@ -182,13 +182,13 @@ func (l *Link) setup(s wire.Stream, fd int, level wire.Level, recv int) {
 	r := &l.read[i]
 	r.fd, r.index, r.both = fd, uint32(i), uring.NewMessage(l.mem, 2)
 	r.stream, r.level, r.buf = s, level, l.mem.Carve(recv, 4096)
-	r.opener = new(opener)
-	if l.o.maySeal() {
+	r.decrypter = new(decrypter)
+	if l.o.mayEncrypt() {
 		cipher := l.o.firstCiphers()[i]
-		l.send[i].sealer.carve(l.mem, i)
-		l.send[i].sealer.cipher = cipher
+		l.send[i].encrypter.carve(l.mem, i)
+		l.send[i].encrypter.cipher = cipher
 		if l.o.Lanes == nil { // Each lane has its own.
-			*r.opener = opener{cipher: cipher, room: l.mem.Carve(recordsBytes[i], 4096)}
+			*r.decrypter = decrypter{cipher: cipher, room: l.mem.Carve(recordsBytes[i], 4096)}
 		}
 	}
 }
@@ -221,7 +221,7 @@ func (l *Link) Idle() (n uint32) {
 	taken := l.ring.Stats().SQEs
 	for i := range l.send {
 		q := &l.send[i]
-		if q.flying && taken < q.ticket && q.batch == q.n && !q.eager && q.bytes <= idleBytes && !q.sealer.isFull && !(i == index(wire.Control) && l.quiet.busy) {
+		if q.flying && taken < q.ticket && q.batch == q.n && !q.eager && q.bytes <= idleBytes && !q.encrypter.isFull && !(i == index(wire.Control) && l.quiet.busy) {
 			n++
 		}
 	}
@@ -262,7 +262,7 @@ func (l *Link) put(s wire.Stream, p *wire.Packet, payload []byte, cookie uint64,
 	unseen := q.batch == q.n-1 && l.ring.Stats().SQEs < q.ticket // by the kernel
 	switch {
 	case unseen && q.cut == nil && (!quiet || !l.quiet.timed && cookie == 0) && q.extend():
-		q.sealer.seal()
+		q.encrypter.encrypt()
 	case quiet:
 		l.hasten()
 	}

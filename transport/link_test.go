@@ -89,7 +89,7 @@ func TestTraffic(t *testing.T) {
 	for _, alg := range []string{"", "crc32c", "sha256"} {
 		t.Run("integrity "+alg, func(t *testing.T) { trafficTest(t, alg, streams) })
 	}
-	t.Run("sealed", func(t *testing.T) { trafficTest(t, "", sealedStreams) })
+	t.Run("encrypted", func(t *testing.T) { trafficTest(t, "", encryptedStreams) })
 }
 
 func trafficTest(t *testing.T, alg string, streams connect) {

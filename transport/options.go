@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/transport/lanes"
-	"github.com/urbd/urbd/transport/sealed"
+	"github.com/urbd/urbd/transport/usertls"
 	"github.com/urbd/urbd/transport/wire"
 	"github.com/urbd/urbd/ublk/uring"
 )
@@ -64,27 +64,27 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// maySeal reports whether the Link may have to encrypt a socket itself. A renewal can bring the first such socket.
-func (o *Options) maySeal() bool { return o.Renewal != nil || o.firstCiphers()[0] != nil }
+// mayEncrypt reports whether the Link may have to encrypt a socket itself. A renewal can bring the first such socket.
+func (o *Options) mayEncrypt() bool { return o.Renewal != nil || o.firstCiphers()[0] != nil }
 
 // firstCiphers returns those of the sockets that Start is given.
-func (o *Options) firstCiphers() sealed.Pair {
+func (o *Options) firstCiphers() usertls.Pair {
 	switch {
 	case o.Lanes != nil:
 		return o.Lanes.Ciphers
 	case o.Renewal != nil:
 		return o.Renewal.ciphers
 	}
-	return sealed.Pair{}
+	return usertls.Pair{}
 }
 
 // newMem maps what a Link needs.
 func (o *Options) newMem() (*uring.Mem, error) {
 	size := 2*o.HeaderBytes + o.RecvBytes + controlRecvBytes + 2*uring.MessageSize(maxIovecs) + 2*uring.MessageSize(2) + 2*4096 + spreadBytes
-	if o.Lanes != nil && o.maySeal() {
-		size += sealingBytes(lanes.Most)
-	} else if o.maySeal() {
-		size += sealingBytes(1)
+	if o.Lanes != nil && o.mayEncrypt() {
+		size += encryptionBytes(lanes.Most)
+	} else if o.mayEncrypt() {
+		size += encryptionBytes(1)
 	}
 	return uring.NewMem(size, uring.MemOptions{DontFork: true, LockOnFault: o.Lock})
 }

@@ -106,7 +106,7 @@ func (l *Link) whisper(q *sendQueue, timed bool) {
 	if l.sendFlags&unix.MSG_WAITALL == 0 {
 		return // a short send would pass for a success: the chain ends here, and completes like one that broke
 	}
-	if q.sealer.cipher != nil {
+	if q.encrypter.cipher != nil {
 		return // So does this one: a cancellation behind the send would have its records sent twice.
 	}
 	step(send).Link()

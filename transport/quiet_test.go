@@ -38,7 +38,7 @@ func TestQuiet_OneWakePerPacket(t *testing.T) {
 }
 
 // What there is to send does not wait for the ping's time, and follows it.
-func TestQuiet_PingGoesWithTheNext(t *testing.T) { inClearAndSealed(t, pingGoesWithTheNext) }
+func TestQuiet_PingGoesWithTheNext(t *testing.T) { inClearAndEncrypted(t, pingGoesWithTheNext) }
 
 func pingGoesWithTheNext(t *testing.T, streams connect) {
 	r := newRing(t)
@@ -66,7 +66,7 @@ func pingGoesWithTheNext(t *testing.T, streams connect) {
 func TestQuiet_KeepsOrder(t *testing.T) {
 	t.Run("plain", func(t *testing.T) { keepsOrder(t, 0, streams) })
 	t.Run("as with TLS", func(t *testing.T) { keepsOrder(t, unix.MSG_WAITALL, streams) })
-	t.Run("sealed", func(t *testing.T) { keepsOrder(t, 0, sealedStreams) })
+	t.Run("encrypted", func(t *testing.T) { keepsOrder(t, 0, encryptedStreams) })
 }
 
 func keepsOrder(t *testing.T, without int, streams connect) {

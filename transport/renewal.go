@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/urbd/urbd/transport/sealed"
+	"github.com/urbd/urbd/transport/usertls"
 	"github.com/urbd/urbd/transport/wire"
 	"golang.org/x/sys/unix"
 )
@@ -37,15 +37,15 @@ type Renewal struct {
 
 	// The rest belongs to the ring's thread.
 	link    *Link
-	asked   bool        // Due has fired, and the move is not complete
-	offered bool        // next is valid
-	next    [2]int      // by the index of the stream
-	ciphers sealed.Pair // of next, and at first of the first sockets
-	moves   int         // of the four directions, so many are on next
+	asked   bool         // Due has fired, and the move is not complete
+	offered bool         // next is valid
+	next    [2]int       // by the index of the stream
+	ciphers usertls.Pair // of next, and at first of the first sockets
+	moves   int          // of the four directions, so many are on next
 }
 
 // NewRenewal takes over the first sockets of a Link. limit is in bytes.
-func NewRenewal(data, control int, ciphers sealed.Pair, limit uint64) *Renewal {
+func NewRenewal(data, control int, ciphers usertls.Pair, limit uint64) *Renewal {
 	return &Renewal{limit: limit, ciphers: ciphers, due: make(chan struct{}, 1), ended: make(chan struct{}), fds: []int{data, control}}
 }
 
@@ -58,7 +58,7 @@ func (n *Renewal) Ended() <-chan struct{} { return n.ended }
 
 // Offer takes over two sockets whose other ends the peer offers to its Link. It may be called once
 // for each value of Due, from any goroutine. The caller has move run on the ring's thread.
-func (n *Renewal) Offer(data, control int, ciphers sealed.Pair) (move func()) {
+func (n *Renewal) Offer(data, control int, ciphers usertls.Pair) (move func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.closed {
@@ -115,7 +115,7 @@ func (l *Link) carried(bytes uint64) {
 }
 
 // move begins to use new sockets.
-func (l *Link) move(next [2]int, ciphers sealed.Pair) {
+func (l *Link) move(next [2]int, ciphers usertls.Pair) {
 	if l.phase != up {
 		return
 	}
@@ -134,7 +134,7 @@ func (l *Link) move(next [2]int, ciphers sealed.Pair) {
 // peerMoved takes P_NEW_SOCKET.
 func (l *Link) peerMoved(r *reader) {
 	switch n := l.o.Renewal; {
-	case n == nil || !n.asked || r.r != r.w || r.opener.cipher != nil && r.opener.cipher.HasMore() || n.offered && r.fd == n.next[r.index]:
+	case n == nil || !n.asked || r.r != r.w || r.decrypter.cipher != nil && r.decrypter.cipher.HasMore() || n.offered && r.fd == n.next[r.index]:
 		l.fail(DownProtocol, fmt.Errorf("%v on the %v stream was not expected, or is not the last packet of its socket", wire.PNewSocket, r.stream))
 	case n.offered:
 		l.readNext(r)
@@ -145,14 +145,14 @@ func (l *Link) peerMoved(r *reader) {
 
 func (l *Link) readNext(r *reader) {
 	r.fd, r.awaitsSocket, r.before, r.received = l.o.Renewal.next[r.index], false, r.bytes, 0
-	*r.opener = opener{cipher: l.o.Renewal.ciphers[r.index], room: r.opener.room}
+	*r.decrypter = decrypter{cipher: l.o.Renewal.ciphers[r.index], room: r.decrypter.room}
 	l.moved()
 }
 
 // sendNext is called when a socket has taken P_NEW_SOCKET.
 func (l *Link) sendNext(q *sendQueue) {
 	q.fd, q.carried = l.o.Renewal.next[index(q.stream)], 0
-	q.sealer.cipher = l.o.Renewal.ciphers[index(q.stream)]
+	q.encrypter.cipher = l.o.Renewal.ciphers[index(q.stream)]
 	l.moved()
 }
 

@@ -24,7 +24,7 @@ func offer(e *end, fds [2]int) {
 
 // The streams move again and again under traffic of all kinds, with one end late or paused at
 // times. Every packet arrives once and in order, and the owners see nothing else.
-func TestRenewal(t *testing.T) { inClearAndSealed(t, testRenewal) }
+func TestRenewal(t *testing.T) { inClearAndEncrypted(t, testRenewal) }
 
 func testRenewal(t *testing.T, streams connect) {
 	r := newRing(t)

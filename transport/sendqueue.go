@@ -52,8 +52,8 @@ type sendQueue struct {
 	ticket     uint64 // count of SQEs that the kernel took once it took this one
 	carried    uint64 // bytes of the packets that fd has taken
 
-	cut    *cutter // nil without lanes
-	sealer sealer
+	cut       *cutter // nil without lanes
+	encrypter encrypter
 }
 
 func (s *sendQueue) init(stream wire.Stream, fd int, l wire.Level, o *Options, mem *uring.Mem) {
@@ -169,19 +169,19 @@ func (s *sendQueue) makeRoom() bool {
 
 // message returns what the next SENDMSG is to send.
 func (s *sendQueue) message() *unix.Msghdr {
-	if s.sealer.plain == 0 { // Otherwise the records of the last one go first.
+	if s.encrypter.plain == 0 { // Otherwise the records of the last one go first.
 		s.fill()
 	}
-	if s.sealer.cipher == nil {
+	if s.encrypter.cipher == nil {
 		return s.msg.Hdr
 	}
-	s.sealer.seal()
-	return s.sealer.msg.Hdr
+	s.encrypter.encrypt()
+	return s.encrypter.msg.Hdr
 }
 
 // add is uring.Message.Add.
 func (s *sendQueue) add(b []byte, skip uint64) uint64 {
-	s.sealer.note(b, skip)
+	s.encrypter.note(b, skip)
 	return s.msg.Add(b, skip)
 }
 

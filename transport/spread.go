@@ -40,8 +40,8 @@ func (l *Link) startSpread() {
 		l.read[i].order = &order{}
 		for place := range s.places {
 			s.places[place].flows[i].header = word()
-			if l.o.maySeal() {
-				s.places[place].flows[i].opener.room = l.mem.Carve(recordsBytes[i], 4096)
+			if l.o.mayEncrypt() {
+				s.places[place].flows[i].decrypter.room = l.mem.Carve(recordsBytes[i], 4096)
 			}
 		}
 	}
@@ -61,7 +61,7 @@ func (l *Link) rung() {
 		if n := &s.places[place]; come != nil && n.Lane == nil {
 			*n = lane{Lane: come, place: place, flows: n.flows}
 			for i, f := range n.flows { // Only their memory stays.
-				n.flows[i] = flow{header: f.header, opener: opener{cipher: come.Ciphers[i], room: f.opener.room}}
+				n.flows[i] = flow{header: f.header, decrypter: decrypter{cipher: come.Ciphers[i], room: f.decrypter.room}}
 			}
 			s.lanes = append(s.lanes, n)
 			l.receiveHeader(n, 0)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/urbd/urbd/transport/lanes"
 	"github.com/urbd/urbd/transport/route"
-	"github.com/urbd/urbd/transport/sealed"
+	"github.com/urbd/urbd/transport/usertls"
 	"github.com/urbd/urbd/transport/wire"
 	"github.com/urbd/urbd/ublk/uring"
 	"golang.org/x/sys/unix"
@@ -33,12 +33,12 @@ func newSpreader(t *testing.T, r *uring.Ring, fds [2]int) *spreader {
 	for n := range testPaths {
 		s.joins[path(n)] = make(chan lanes.Sockets)
 	}
-	join := func(ctx context.Context, p route.Path) (lanes.Sockets, sealed.Pair, error) {
+	join := func(ctx context.Context, p route.Path) (lanes.Sockets, usertls.Pair, error) {
 		select {
 		case fds := <-s.joins[p]:
 			return fds, ciphersOf(fds), nil
 		case <-ctx.Done():
-			return lanes.Sockets{}, sealed.Pair{}, ctx.Err()
+			return lanes.Sockets{}, usertls.Pair{}, ctx.Err()
 		}
 	}
 	var err error
@@ -60,7 +60,7 @@ func (s *spreader) join(t *testing.T, r *uring.Ring, n int, fds [2]int) {
 func (s *spreader) width() int { return len(s.link.spread.lanes) }
 
 // Packets keep their order while lanes come and go under them, and Stop loses none.
-func TestSpread(t *testing.T) { inClearAndSealed(t, testSpread) }
+func TestSpread(t *testing.T) { inClearAndEncrypted(t, testSpread) }
 
 func testSpread(t *testing.T, streams connect) {
 	r, tr := newRing(t), newTraffic(t, 1)
@@ -102,7 +102,7 @@ func testSpread(t *testing.T, streams connect) {
 }
 
 // A ping that waits for its time keeps no lane.
-func TestSpreadQuiet(t *testing.T) { inClearAndSealed(t, testSpreadQuiet) }
+func TestSpreadQuiet(t *testing.T) { inClearAndEncrypted(t, testSpreadQuiet) }
 
 func testSpreadQuiet(t *testing.T, streams connect) {
 	r := newRing(t)

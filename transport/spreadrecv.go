@@ -10,11 +10,11 @@ import (
 // flow is what comes of one stream on one lane. A header is received as soon as it comes; its
 // chunk stays in the socket until its turn, and is then read like a stream of one socket.
 type flow struct {
-	header []byte
-	got    int         // bytes of it
-	chunk  lanes.Chunk // Bytes: those that are left; 0: a header is awaited
-	ended  bool
-	opener opener
+	header    []byte
+	got       int         // bytes of it
+	chunk     lanes.Chunk // Bytes: those that are left; 0: a header is awaited
+	ended     bool
+	decrypter decrypter
 }
 
 // order is where a reader is among the chunks.
@@ -27,8 +27,8 @@ type order struct {
 func (l *Link) receiveHeader(n *lane, stream int) {
 	f := &n.flows[stream]
 	s := l.ring.SQE()
-	if f.opener.cipher != nil {
-		f.opener.receive(s, n.Sockets[stream], f.header[f.got:], nil)
+	if f.decrypter.cipher != nil {
+		f.decrypter.receive(s, n.Sockets[stream], f.header[f.got:], nil)
 	} else {
 		s.Recv(n.Sockets[stream], f.header[f.got:], unix.MSG_NOSIGNAL)
 	}
@@ -39,7 +39,7 @@ func (l *Link) receiveHeader(n *lane, stream int) {
 // headerReceived takes the completion of that.
 func (l *Link) headerReceived(n *lane, stream int, res int32, flags uint32) {
 	f, r := &n.flows[stream], &l.read[stream]
-	res, _ = f.opener.received(res, flags)
+	res, _ = f.decrypter.received(res, flags)
 	f.got += int(max(res, 0))
 	switch {
 	case l.phase == closing:
@@ -53,9 +53,9 @@ func (l *Link) headerReceived(n *lane, stream int, res int32, flags uint32) {
 	case res < 0:
 		f.ended = true
 		l.endSoon(DownNetwork, fmt.Errorf("receive on a path of the %v stream: %w", r.stream, unix.Errno(-res)))
-	case f.opener.failure() != nil:
+	case f.decrypter.failure() != nil:
 		f.ended = true
-		l.endSoon(DownNetwork, fmt.Errorf("receive on a path of the %v stream: %w", r.stream, f.opener.failure()))
+		l.endSoon(DownNetwork, fmt.Errorf("receive on a path of the %v stream: %w", r.stream, f.decrypter.failure()))
 	case f.got > 0:
 		f.ended = true
 		l.endSoon(DownEOF, fmt.Errorf("peer closed a path of the %v stream within a chunk", r.stream))
@@ -77,7 +77,7 @@ func (l *Link) nextChunk(r *reader) int {
 		f := &n.flows[r.index]
 		if f.chunk.Bytes > 0 && f.chunk.Number == o.number+1 && (o.lane == nil || o.lane == n) {
 			r.drained = r.drained && o.lane == n
-			o.lane, r.fd, r.opener = n, n.Sockets[r.index], &f.opener
+			o.lane, r.fd, r.decrypter = n, n.Sockets[r.index], &f.decrypter
 			return int(f.chunk.Bytes)
 		}
 		open = open || !f.ended

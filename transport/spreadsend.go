@@ -36,7 +36,7 @@ func (s *sendQueue) fillChunk() {
 	c.number++
 	c.lane, c.bytes = c.choose(s.stream), s.bytes
 	lanes.Chunk{Number: c.number, Bytes: uint32(c.bytes)}.Append(c.header[:0])
-	s.fd, s.sealer.cipher = c.lane.Sockets[index(s.stream)], c.lane.Ciphers[index(s.stream)]
+	s.fd, s.encrypter.cipher = c.lane.Sockets[index(s.stream)], c.lane.Ciphers[index(s.stream)]
 }
 
 // choose returns the lane with the fewest bytes on their way; for control, as DRBD, the first.

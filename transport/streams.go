@@ -31,8 +31,8 @@ func (l *Link) receive(r *reader) {
 		beyond = r.beyond()
 	}
 	switch {
-	case r.opener.cipher != nil:
-		r.opener.receive(s, r.fd, b, beyond)
+	case r.decrypter.cipher != nil:
+		r.decrypter.receive(s, r.fd, b, beyond)
 	case beyond != nil:
 		r.both.Reset()
 		r.both.Add(b, 0)
@@ -41,7 +41,7 @@ func (l *Link) receive(r *reader) {
 	default:
 		s.Recv(r.fd, b, flags)
 	}
-	if s.SetToken(l.token(opRecv, r.index)); r.drained && r.opener.cipher == nil {
+	if s.SetToken(l.token(opRecv, r.index)); r.drained && r.decrypter.cipher == nil {
 		s.PollFirst()
 	}
 	l.inflight++
@@ -50,7 +50,7 @@ func (l *Link) receive(r *reader) {
 
 // received takes the completion of a RECV.
 func (l *Link) received(r *reader, res int32, flags uint32) {
-	res, flags = r.opener.received(res, flags)
+	res, flags = r.decrypter.received(res, flags)
 	r.flying, r.drained = false, flags&uring.CQESockNonempty == 0
 	r.lateAcks()
 	if r.order != nil && res > 0 && l.phase != closing {
@@ -62,8 +62,8 @@ func (l *Link) received(r *reader, res int32, flags uint32) {
 		l.receive(r)
 	case res < 0:
 		l.endOf(r, DownNetwork, fmt.Errorf("receive on the %v stream: %w", r.stream, unix.Errno(-res)))
-	case res == 0 && r.opener.failure() != nil:
-		l.endOf(r, DownNetwork, fmt.Errorf("receive on the %v stream: %w", r.stream, r.opener.failure()))
+	case res == 0 && r.decrypter.failure() != nil:
+		l.endOf(r, DownNetwork, fmt.Errorf("receive on the %v stream: %w", r.stream, r.decrypter.failure()))
 	case res == 0:
 		l.endOf(r, DownEOF, fmt.Errorf("peer closed the %v stream", r.stream))
 	case l.phase != up:
@@ -167,7 +167,7 @@ func (l *Link) transmit(q *sendQueue) {
 
 // sent takes the completion of a SENDMSG.
 func (l *Link) sent(q *sendQueue, res int32) {
-	if res = q.sealer.sent(res); res > 0 {
+	if res = q.encrypter.sent(res); res > 0 {
 		l.taken(q, uint64(res))
 	}
 	q.flying = false

@@ -12,17 +12,17 @@ import (
 	"math/big"
 	"net"
 
-	"github.com/urbd/urbd/transport/sealed"
+	"github.com/urbd/urbd/transport/usertls"
 )
 
 // This file has the handshake for which nobody manages a certificate. crypto/tls has no external pre-shared keys. So
 // each end derives an Ed25519 key from what both know, shows it in a certificate that it has just made, and expects the
 // key that the other end must have derived. Those keys only sign. The keys that encrypt are new in each handshake.
 
-// Derived is a socket on which that handshake has been done. Either Install or Sealed has it carry data.
+// Derived is a socket on which that handshake has been done. Either Install or UserTLS has it carry data.
 type Derived struct {
 	*tls.Conn
-	records *sealed.Stream
+	records *usertls.Stream
 	session *session
 	purpose string
 	server  bool
@@ -56,7 +56,7 @@ func derive(c net.Conn, secret []byte, purpose string, server bool, verify func(
 	if err != nil {
 		return nil, fmt.Errorf("make a certificate: %w", err)
 	}
-	d := &Derived{records: &sealed.Stream{Conn: &recordwise{Conn: c}}, purpose: purpose, server: server}
+	d := &Derived{records: &usertls.Stream{Conn: &recordwise{Conn: c}}, purpose: purpose, server: server}
 	d.Conn, d.session, err = agree(d.records, server, &tls.Config{
 		Certificates:                []tls.Certificate{{Certificate: [][]byte{certificate}, PrivateKey: key}},
 		CurvePreferences:            []tls.CurveID{tls.X25519}, // Each flight then fits into one small packet.
@@ -97,8 +97,8 @@ func (d *Derived) Secret() []byte {
 // Install leaves the rest to the kernel. Nothing may have been read or written through d. After an error c is of no use.
 func (d *Derived) Install(c *net.TCPConn) error { return d.session.installOn(c) }
 
-// Sealed leaves the rest to the owner of the socket, who has to send and receive through the result.
-func (d *Derived) Sealed() *sealed.Stream {
+// UserTLS leaves the rest to the owner of the socket, who has to send and receive through the result.
+func (d *Derived) UserTLS() *usertls.Stream {
 	d.records.TakeOver(d.Conn)
 	return d.records
 }

@@ -10,5 +10,5 @@
 // connection gets new keys by moving to new sockets: transport.Renewal.
 //
 // Derive is the handshake of two urbd nodes that have no certificates. Where the kernel has
-// no TLS, package sealed encrypts the stream after it.
+// no TLS, package usertls encrypts the stream after it.
 package ktls

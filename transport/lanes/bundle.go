@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/transport/route"
-	"github.com/urbd/urbd/transport/sealed"
+	"github.com/urbd/urbd/transport/usertls"
 	"golang.org/x/sys/unix"
 )
 
@@ -26,7 +26,7 @@ func (s Sockets) close() error { return errors.Join(unix.Close(s[0]), unix.Close
 // Lane is a path that is connected.
 type Lane struct {
 	Sockets Sockets
-	Ciphers sealed.Pair
+	Ciphers usertls.Pair
 
 	path    route.Path
 	wanted  context.Context
@@ -66,13 +66,13 @@ type Options struct {
 type Config struct {
 	Path           route.Path // of the handshake
 	Sockets        Sockets
-	Ciphers        sealed.Pair   // All lanes have some, or none has.
+	Ciphers        usertls.Pair  // All lanes have some, or none has.
 	Sent, Received uint32        // chunks of the data stream so far
 	Settle         time.Duration // until a lane is Settled
 	KeyBytes       uint64        // after which a lane is replaced by one with new keys; 0: never
 
 	// Join connects one more path. It fails only with the end of ctx.
-	Join func(context.Context, route.Path) (Sockets, sealed.Pair, error)
+	Join func(context.Context, route.Path) (Sockets, usertls.Pair, error)
 	// Changed is called after a lane came or went, and may block.
 	Changed func()
 }
@@ -154,7 +154,7 @@ func (b *Bundle) dismiss(l *Lane) {
 }
 
 // add returns nil for sockets that are of no use any more.
-func (b *Bundle) add(wanted context.Context, path route.Path, s Sockets, ciphers sealed.Pair) *Lane {
+func (b *Bundle) add(wanted context.Context, path route.Path, s Sockets, ciphers usertls.Pair) *Lane {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	i := slices.Index(b.lanes[:], nil)

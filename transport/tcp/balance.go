@@ -13,7 +13,7 @@ import (
 	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/transport/lanes"
 	"github.com/urbd/urbd/transport/route"
-	"github.com/urbd/urbd/transport/sealed"
+	"github.com/urbd/urbd/transport/usertls"
 	"github.com/urbd/urbd/transport/wire"
 )
 
@@ -117,7 +117,7 @@ func (c *Connector) bundle(a *attempt, res *Result) (err error) {
 	}
 	res.Lanes, err = lanes.New(lanes.Config{
 		Path: a.path, Sockets: lanes.Sockets{res.Data, res.Control}, Ciphers: res.Ciphers, Sent: a.chunks.sent, Received: a.chunks.received,
-		Join: func(ctx context.Context, path route.Path) (lanes.Sockets, sealed.Pair, error) {
+		Join: func(ctx context.Context, path route.Path) (lanes.Sockets, usertls.Pair, error) {
 			return c.join(ctx, p, path)
 		},
 		KeyBytes: keyBytes, Changed: p.Balance.Changed, Settle: 3 * p.SockCheckTimeo, // DRBD waits one for each socket
@@ -129,7 +129,7 @@ func (c *Connector) bundle(a *attempt, res *Result) (err error) {
 }
 
 // join connects a path of a connection that is up.
-func (c *Connector) join(ctx context.Context, p Params, path route.Path) (lanes.Sockets, sealed.Pair, error) {
+func (c *Connector) join(ctx context.Context, p Params, path route.Path) (lanes.Sockets, usertls.Pair, error) {
 	p.Paths = []route.Path{path}
 	for ctx.Err() == nil {
 		a := &attempt{p: &p, path: path, w: c.listeners.join(&p, nil), chunked: true, joins: true}
@@ -148,5 +148,5 @@ func (c *Connector) join(ctx context.Context, p Params, path route.Path) (lanes.
 		p.Log.Debug().Err(err).Stringer("to", path.Remote).Msg("path not joined")
 		_ = pause.For(ctx, min(retryAfter, p.ConnectInt))
 	}
-	return lanes.Sockets{}, sealed.Pair{}, ctx.Err()
+	return lanes.Sockets{}, usertls.Pair{}, ctx.Err()
 }

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/urbd/urbd/transport/ktls"
-	"github.com/urbd/urbd/transport/sealed"
+	"github.com/urbd/urbd/transport/usertls"
 )
 
 // This file encrypts a connection for which there are no certificates. The nodes begin as DRBD does, so that a kernel
@@ -100,9 +100,9 @@ func (a *attempt) derive(ctx context.Context, c *net.TCPConn, secret []byte, pur
 }
 
 // ciphers returns what encrypts the sockets, unless the kernel does or nobody.
-func (a *attempt) ciphers() sealed.Pair {
+func (a *attempt) ciphers() usertls.Pair {
 	if a.ownTLS[0] == nil {
-		return sealed.Pair{}
+		return usertls.Pair{}
 	}
-	return sealed.Pair{a.ownTLS[0].Sealed(), a.ownTLS[1].Sealed()}
+	return usertls.Pair{a.ownTLS[0].UserTLS(), a.ownTLS[1].UserTLS()}
 }

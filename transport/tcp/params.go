@@ -12,7 +12,7 @@ import (
 	"github.com/urbd/urbd/transport/ktls"
 	"github.com/urbd/urbd/transport/lanes"
 	"github.com/urbd/urbd/transport/route"
-	"github.com/urbd/urbd/transport/sealed"
+	"github.com/urbd/urbd/transport/usertls"
 	"github.com/urbd/urbd/transport/wire"
 )
 
@@ -75,8 +75,8 @@ type Result struct {
 	Renewable     bool          // the connection is encrypted, and the peer takes part in a transport.Renewal
 
 	Encrypted bool
-	Ciphers   sealed.Pair // If it has any, nothing may pass the descriptors without them. A transport.Renewal gives them to the Link.
-	Secret    []byte      // for Encryption.Joins; nil unless the connection is encrypted without certificates
+	Ciphers   usertls.Pair // If it has any, nothing may pass the descriptors without them. A transport.Renewal gives them to the Link.
+	Secret    []byte       // for Encryption.Joins; nil unless the connection is encrypted without certificates
 
 	Lanes *lanes.Bundle // owns the descriptors where the load is balanced, else nil
 }

@@ -20,8 +20,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/internal/pause"
-	"github.com/urbd/urbd/transport/sealed"
 	"github.com/urbd/urbd/transport/tcp/tcptest"
+	"github.com/urbd/urbd/transport/usertls"
 	"github.com/urbd/urbd/transport/wire"
 )
 
@@ -83,7 +83,7 @@ func greet(r *Result) bool {
 	for i, fd := range fds {
 		b := []byte{words[i]}
 		if cipher := r.Ciphers[i]; cipher != nil {
-			b, _ = cipher.Seal(make([]byte, 0, sealed.RecordRoom), [][]byte{b})
+			b, _ = cipher.Encrypt(make([]byte, 0, usertls.RecordRoom), [][]byte{b})
 		}
 		if n, err := unix.Write(fd, b); n != len(b) || err != nil {
 			return false
@@ -93,12 +93,12 @@ func greet(r *Result) bool {
 }
 
 // hearThrough is hear for a socket that may have a cipher.
-func hearThrough(cipher *sealed.Stream, fd int) byte {
+func hearThrough(cipher *usertls.Stream, fd int) byte {
 	if cipher == nil {
 		return hear(fd)
 	}
 	var b, received [1]byte
-	for cipher.Open(b[:]) == 0 && cipher.Failure() == nil && readable(fd) {
+	for cipher.Decrypt(b[:]) == 0 && cipher.Failure() == nil && readable(fd) {
 		if n, _ := unix.Read(fd, received[:]); n != 1 {
 			return 0
 		}

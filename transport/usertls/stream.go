@@ -1,4 +1,4 @@
-package sealed
+package usertls
 
 import (
 	"crypto/tls"
@@ -25,12 +25,12 @@ type Stream struct {
 	net.Conn
 	tls *tls.Conn
 
-	gathered  []byte // Small parts, which share a record.
-	records   []byte // Where crypto/tls writes, during Seal.
-	isSealing bool
+	gathered     []byte // Small parts, which share a record.
+	records      []byte // Where crypto/tls writes, during Encrypt.
+	isEncrypting bool
 
 	fed      []byte  // What crypto/tls has not read yet.
-	ahead    [1]byte // The byte that Open has read to learn whether there are more.
+	ahead    [1]byte // The byte that Decrypt has read to learn whether there are more.
 	hasAhead bool
 	failure  error
 }
@@ -52,12 +52,12 @@ func (s *Stream) Read(b []byte) (int, error) {
 }
 
 // Write is for crypto/tls. That also writes while it reads: an alert, or its answer to a change of keys, for which no peer asks.
-// Such a record is lost, so no later one could be opened.
+// Such a record is lost, so no later one could be decrypted.
 func (s *Stream) Write(b []byte) (int, error) {
 	switch {
 	case s.tls == nil:
 		return s.Conn.Write(b)
-	case !s.isSealing:
+	case !s.isEncrypting:
 		s.failure = errors.New("the peer has asked for a change of keys within TLS")
 		return 0, io.ErrClosedPipe
 	}
@@ -65,10 +65,10 @@ func (s *Stream) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// Seal appends records with the bytes of parts to dst, as long as that has RecordRoom. It returns how many bytes the
-// records carry. Once Open has failed, they may go nowhere.
-func (s *Stream) Seal(dst []byte, parts [][]byte) (records []byte, n int) {
-	s.records, s.isSealing = dst, true
+// Encrypt appends records with the bytes of parts to dst, as long as that has RecordRoom. It returns how many bytes the
+// records carry. Once Decrypt has failed, they may go nowhere.
+func (s *Stream) Encrypt(dst []byte, parts [][]byte) (records []byte, n int) {
+	s.records, s.isEncrypting = dst, true
 	for _, part := range parts {
 		for len(part) > 0 && cap(s.records)-len(s.records) >= RecordRoom {
 			piece := part[:min(len(part), recordBytes-len(s.gathered))]
@@ -83,7 +83,7 @@ func (s *Stream) Seal(dst []byte, parts [][]byte) (records []byte, n int) {
 	if len(s.gathered) > 0 {
 		s.record(s.gathered)
 	}
-	records, s.records, s.isSealing = s.records, nil, false
+	records, s.records, s.isEncrypting = s.records, nil, false
 	return records, n
 }
 
@@ -95,8 +95,8 @@ func (s *Stream) record(b []byte) {
 // Feed gives the stream bytes that were received. They are the stream's until HasMore is false, and it has to be false now.
 func (s *Stream) Feed(records []byte) { s.fed = records }
 
-// Open fills b with what has passed the check of crypto/tls, as far as the records that were fed go.
-func (s *Stream) Open(b []byte) (n int) {
+// Decrypt fills b with what has passed the check of crypto/tls, as far as the records that were fed go.
+func (s *Stream) Decrypt(b []byte) (n int) {
 	if s.hasAhead && len(b) > 0 {
 		b[0], n, s.hasAhead = s.ahead[0], 1, false
 	}
@@ -122,8 +122,8 @@ func (s *Stream) read(b []byte) (n int) {
 	return n
 }
 
-// HasMore reports whether Open has bytes without a further Feed.
+// HasMore reports whether Decrypt has bytes without a further Feed.
 func (s *Stream) HasMore() bool { return s.hasAhead }
 
-// Failure says why no bytes follow those that Open has: io.EOF if the peer has said so. It is nil while the stream goes on.
+// Failure says why no bytes follow those that Decrypt has: io.EOF if the peer has said so. It is nil while the stream goes on.
 func (s *Stream) Failure() error { return s.failure }

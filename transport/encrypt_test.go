@@ -7,21 +7,21 @@ import (
 	"testing"
 
 	"github.com/urbd/urbd/transport/ktls"
-	"github.com/urbd/urbd/transport/sealed"
+	"github.com/urbd/urbd/transport/usertls"
 	"github.com/urbd/urbd/transport/wire"
 	"golang.org/x/sys/unix"
 )
 
-// connect is streams or sealedStreams.
+// connect is streams or encryptedStreams.
 type connect func(testing.TB) (a, b [2]int)
 
-// cipherOf has the ciphers of the sockets that sealedStreams has made for the test that runs.
-var cipherOf = map[int]*sealed.Stream{}
+// cipherOf has the ciphers of the sockets that encryptedStreams has made for the test that runs.
+var cipherOf = map[int]*usertls.Stream{}
 
-func ciphersOf(fds [2]int) sealed.Pair { return sealed.Pair{cipherOf[fds[0]], cipherOf[fds[1]]} }
+func ciphersOf(fds [2]int) usertls.Pair { return usertls.Pair{cipherOf[fds[0]], cipherOf[fds[1]]} }
 
-// sealedStreams is streams for Links that encrypt them. The sockets take little, so that sends are often cut short.
-func sealedStreams(t testing.TB) (a, b [2]int) {
+// encryptedStreams is streams for Links that encrypt them. The sockets take little, so that sends are often cut short.
+func encryptedStreams(t testing.TB) (a, b [2]int) {
 	a, b = streams(t)
 	for _, fd := range a {
 		if err := unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_SNDBUF, 10_000); err != nil {
@@ -54,18 +54,18 @@ func giveCiphers(t testing.TB, a, b [2]int) {
 		if err := errors.Join(err, <-failed); err != nil {
 			t.Fatal(err)
 		}
-		cipherOf[a[i]], cipherOf[b[i]] = server.Sealed(), client.Sealed()
+		cipherOf[a[i]], cipherOf[b[i]] = server.UserTLS(), client.UserTLS()
 	}
 	t.Cleanup(func() { clear(cipherOf) })
 }
 
-func inClearAndSealed(t *testing.T, test func(*testing.T, connect)) {
+func inClearAndEncrypted(t *testing.T, test func(*testing.T, connect)) {
 	t.Run("in clear", func(t *testing.T) { test(t, streams) })
-	t.Run("sealed", func(t *testing.T) { test(t, sealedStreams) })
+	t.Run("encrypted", func(t *testing.T) { test(t, encryptedStreams) })
 }
 
 // The peer uses crypto/tls alone. What has passed the check arrives, however it is cut, and the end says why it came.
-func TestWhyASealedStreamEnds(t *testing.T) {
+func TestWhyAEncryptedStreamEnds(t *testing.T) {
 	barrier := wire.Packet{Code: wire.PBarrier, Volume: wire.VolumeNone, Barrier: 7}
 	for name, c := range map[string]struct {
 		change func(record []byte) []byte
@@ -79,11 +79,11 @@ func TestWhyASealedStreamEnds(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRing(t)
-			fa, fb := sealedStreams(t)
+			fa, fb := encryptedStreams(t)
 			defer closeAll(fb[:])
 			a := start(t, r, fa, 1, Options{})
 			record := func() []byte {
-				b, _ := cipherOf[fb[0]].Seal(make([]byte, 0, sealed.RecordRoom), [][]byte{barrier.Append(nil, level101)})
+				b, _ := cipherOf[fb[0]].Encrypt(make([]byte, 0, usertls.RecordRoom), [][]byte{barrier.Append(nil, level101)})
 				return b
 			}
 			good := record()
@@ -110,9 +110,9 @@ func TestWhyASealedStreamEnds(t *testing.T) {
 }
 
 // A small write is one record on the socket, and one completion on each side.
-func TestSealedWriteCostsNoFurtherCompletion(t *testing.T) {
+func TestEncryptedWriteCostsNoFurtherCompletion(t *testing.T) {
 	r := newRing(t)
-	fa, fb := sealedStreams(t)
+	fa, fb := encryptedStreams(t)
 	a, b := start(t, r, fa, 1, Options{}), start(t, r, fb, 1, Options{})
 	payload := newMem(t, 4096).Bytes()[:4096]
 	const writes = 10

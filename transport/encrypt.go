@@ -3,7 +3,7 @@ package transport
 import (
 	"io"
 
-	"github.com/urbd/urbd/transport/sealed"
+	"github.com/urbd/urbd/transport/usertls"
 	"github.com/urbd/urbd/ublk/uring"
 	"golang.org/x/sys/unix"
 )
@@ -12,39 +12,39 @@ import (
 // records into those that a socket in clear would have had, so that the rest of the Link counts only plain bytes.
 
 // The room for the records of a send or a receive, by the index of the stream.
-var recordsBytes = [2]int{16 * sealed.RecordRoom, 2 * sealed.RecordRoom}
+var recordsBytes = [2]int{16 * usertls.RecordRoom, 2 * usertls.RecordRoom}
 
-// sealingBytes is the memory that a Link with that many pairs of sockets at once needs for records.
-func sealingBytes(pairs int) int {
+// encryptionBytes is the memory that a Link with that many pairs of sockets at once needs for records.
+func encryptionBytes(pairs int) int {
 	return (1+pairs)*(recordsBytes[0]+recordsBytes[1]+2*4096) + 2*uring.MessageSize(1)
 }
 
-// sealer encrypts the SENDMSGs of a sendQueue. A record has its place in the stream once it is made, so it is sent
+// encrypter encrypts the SENDMSGs of a sendQueue. A record has its place in the stream once it is made, so it is sent
 // as it is, also after its SENDMSG was cancelled or cut short.
-type sealer struct {
-	cipher *sealed.Stream // Of the queue's socket. With nil the sealer does nothing.
+type encrypter struct {
+	cipher *usertls.Stream // Of the queue's socket. With nil the encrypter does nothing.
 	room   []byte
 	msg    uring.Message // It has the records, and takes the place of the queue's.
 
-	parts   [][]byte // What has been put into the queue's message, and is not sealed yet.
+	parts   [][]byte // What has been put into the queue's message, and is not encrypted yet.
 	records []byte   // What the socket has not taken yet.
-	plain   int      // The bytes of the queue's message that are sealed.
+	plain   int      // The bytes of the queue's message that are encrypted.
 	isFull  bool     // The rest of that message is left to the next SENDMSG.
 }
 
-func (s *sealer) carve(mem *uring.Mem, stream int) {
+func (s *encrypter) carve(mem *uring.Mem, stream int) {
 	s.room, s.msg = mem.Carve(recordsBytes[stream], 4096), uring.NewMessage(mem, 1)
 }
 
 // note is told of what uring.Message.Add is.
-func (s *sealer) note(b []byte, skip uint64) {
+func (s *encrypter) note(b []byte, skip uint64) {
 	if s.cipher != nil && !s.isFull && skip < uint64(len(b)) {
 		s.parts = append(s.parts, b[skip:])
 	}
 }
 
-// seal adds records for what was noted. The kernel must not have seen the SENDMSG.
-func (s *sealer) seal() {
+// encrypt adds records for what was noted. The kernel must not have seen the SENDMSG.
+func (s *encrypter) encrypt() {
 	if s.cipher == nil {
 		return
 	}
@@ -52,7 +52,7 @@ func (s *sealer) seal() {
 		s.records = s.room[:0:len(s.room)]
 	}
 	var n int
-	s.records, n = s.cipher.Seal(s.records, s.parts)
+	s.records, n = s.cipher.Encrypt(s.records, s.parts)
 	s.plain += n
 	for _, part := range s.parts {
 		n -= len(part)
@@ -64,7 +64,7 @@ func (s *sealer) seal() {
 }
 
 // sent takes the result of a SENDMSG of records, and returns that of the queue's message.
-func (s *sealer) sent(res int32) int32 {
+func (s *encrypter) sent(res int32) int32 {
 	if s.plain == 0 || res < 0 {
 		return res
 	}
@@ -75,9 +75,9 @@ func (s *sealer) sent(res int32) int32 {
 	return res
 }
 
-// opener decrypts what a socket receives. One receive of it is in the ring at a time.
-type opener struct {
-	cipher  *sealed.Stream // With nil the opener does nothing.
+// decrypter decrypts what a socket receives. One receive of it is in the ring at a time.
+type decrypter struct {
+	cipher  *usertls.Stream // With nil the decrypter does nothing.
 	room    []byte
 	into    [2][]byte // Where the receive is to put its bytes.
 	isNop   bool      // The cipher had them already.
@@ -85,7 +85,7 @@ type opener struct {
 }
 
 // receive makes s a receive into first, and then into second.
-func (o *opener) receive(s *uring.SQE, fd int, first, second []byte) {
+func (o *decrypter) receive(s *uring.SQE, fd int, first, second []byte) {
 	o.into = [2][]byte{first, second}
 	if o.isNop = o.cipher.HasMore() || o.cipher.Failure() != nil; o.isNop {
 		s.Nop()
@@ -97,7 +97,7 @@ func (o *opener) receive(s *uring.SQE, fd int, first, second []byte) {
 }
 
 // received takes the completion of that, and returns the one of a RECV in clear. A stream that has failed ends.
-func (o *opener) received(res int32, flags uint32) (int32, uint32) {
+func (o *decrypter) received(res int32, flags uint32) (int32, uint32) {
 	if o.cipher == nil || !o.isNop && res <= 0 {
 		return res, flags
 	}
@@ -105,9 +105,9 @@ func (o *opener) received(res int32, flags uint32) (int32, uint32) {
 		o.drained = flags&uring.CQESockNonempty == 0
 		o.cipher.Feed(o.room[:res])
 	}
-	n := o.cipher.Open(o.into[0])
+	n := o.cipher.Decrypt(o.into[0])
 	if n == len(o.into[0]) {
-		n += o.cipher.Open(o.into[1])
+		n += o.cipher.Decrypt(o.into[1])
 	}
 	if o.into, flags = [2][]byte{}, 0; o.cipher.HasMore() || !o.drained {
 		flags = uring.CQESockNonempty
@@ -119,7 +119,7 @@ func (o *opener) received(res int32, flags uint32) (int32, uint32) {
 }
 
 // failure says why a stream has ended. It is nil if the peer has closed it.
-func (o *opener) failure() error {
+func (o *decrypter) failure() error {
 	if o.cipher == nil || o.cipher.Failure() == io.EOF {
 		return nil
 	}
