@@ -37,7 +37,7 @@ type Notebook struct {
 	writes  []writesNote // The unstable writes of each entry of shown.
 	doubted []uint32     // The number plus 1 of each volume whose data may have lost a cache. A free entry is 0.
 	taking  *note        // The entry of live that is between begin and taken.
-	seals   seals        // They guard shown, unseen, writes and doubted.
+	copies  noteCopies   // They guard shown, unseen, writes and doubted.
 }
 
 // shownNote records in the file what applications saw of a volume.
@@ -99,10 +99,10 @@ func OpenNotebook(path string, volumes, depth int, crashed bool) (*Notebook, err
 	unseenAt := notes + 2*slots*int(unsafe.Sizeof(note{}))
 	writesAt := unseenAt + volumes*8
 	doubtedAt := writesAt + volumes*int(unsafe.Sizeof(writesNote{}))
-	sealsAt := doubtedAt + volumes*4
-	guarded := notes + sealsAt - unseenAt
-	size := sealsAt + sealsSize(guarded)
-	sealed, isLost := readSeals(f, guarded)
+	copiesAt := doubtedAt + volumes*4
+	guarded := notes + copiesAt - unseenAt
+	size := copiesAt + copiesSize(guarded)
+	copied, isLost := readCopies(f, guarded)
 	if err := f.Truncate(int64(size)); err != nil {
 		return nil, errors.Join(fmt.Errorf("request notebook: %w", err), f.Close())
 	}
@@ -116,8 +116,8 @@ func OpenNotebook(path string, volumes, depth int, crashed bool) (*Notebook, err
 		unseen:  unsafe.Slice((*uint64)(unsafe.Pointer(&mem[unseenAt])), volumes),
 		writes:  unsafe.Slice((*writesNote)(unsafe.Pointer(&mem[writesAt])), volumes),
 		doubted: unsafe.Slice((*uint32)(unsafe.Pointer(&mem[doubtedAt])), volumes)}
-	n.seals = seals{guarded: [2][]byte{mem[:notes], mem[unseenAt:sealsAt]}, copies: mem[sealsAt:], wereLost: isLost}
-	n.seals.restore(sealed)
+	n.copies = noteCopies{guarded: [2][]byte{mem[:notes], mem[unseenAt:copiesAt]}, both: mem[copiesAt:], wereLost: isLost}
+	n.copies.restore(copied)
 	for i := range n.carried {
 		if n.carried[i].op != 0 {
 			n.left++
@@ -264,7 +264,7 @@ func (n *Notebook) noteShown(i int, vol uint16, is replication.Shown) {
 	}
 	n.writes[i] = writes
 	x.set = shownSet
-	n.seals.renew()
+	n.copies.renew()
 }
 
 // clearShownFrom notes that applications see nothing of the volumes from the index i on.
@@ -272,7 +272,7 @@ func (n *Notebook) clearShownFrom(i int) {
 	for ; i < len(n.shown); i++ {
 		n.shown[i].set = 0
 	}
-	n.seals.renew()
+	n.copies.renew()
 }
 
 // noteDemotion marks the notes as those of a former Primary.
@@ -282,7 +282,7 @@ func (n *Notebook) noteDemotion() {
 			x.set = shownEnded
 		}
 	}
-	n.seals.renew()
+	n.copies.renew()
 }
 
 // WasPrimary reports whether the last engine was Primary when it died. Call it before an engine is started with this
@@ -327,7 +327,7 @@ func (n *Notebook) noteCache(x replication.CacheNote) {
 	default:
 		return
 	}
-	n.seals.renew()
+	n.copies.renew()
 }
 
 // noteDoubts notes those of the caches that may have been lost.
@@ -352,7 +352,7 @@ func (n *Notebook) DoubtedCaches() (vols []int) {
 }
 
 // WasDamaged reports whether the notes of the last engine about its volumes were lost. Every cache is in doubt then.
-func (n *Notebook) WasDamaged() bool { return n.seals.wereLost }
+func (n *Notebook) WasDamaged() bool { return n.copies.wereLost }
 
 // Close unmaps the file, and leaves its contents as they are. The engine must have ended.
 func (n *Notebook) Close() error { return unix.Munmap(n.mem) }

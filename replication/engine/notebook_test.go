@@ -215,7 +215,7 @@ func TestNotebookDamaged(t *testing.T) {
 	n := openNotebook(t, path)
 	n.noteShown(0, 3, want[3])
 	n.noteCache(replication.CacheNote{Vol: 3})
-	whole, seals := slices.Clone(n.mem), len(n.seals.copies)
+	whole, copies := slices.Clone(n.mem), len(n.copies.both)
 	open := func(text []byte) {
 		t.Helper()
 		if err := errors.Join(n.Close(), os.WriteFile(path, text, 0o600)); err != nil {
@@ -233,11 +233,11 @@ func TestNotebookDamaged(t *testing.T) {
 			t.Fatalf("byte %d: the notes are %v and %v", at, n.Shown(), n.DoubtedCaches())
 		}
 	}
-	if open(whole[:len(whole)-seals]); !isRight() {
+	if open(whole[:len(whole)-copies]); !isRight() {
 		t.Errorf("the notes of 0.4 are %v and %v", n.Shown(), n.DoubtedCaches())
 	}
 	whole[len(whole)-1]++
-	whole[len(whole)-1-seals/2]++
+	whole[len(whole)-1-copies/2]++
 	if open(whole); !n.WasDamaged() || n.WasPrimary() {
 		t.Errorf("damaged notes are believed: %v", n.Shown())
 	}
