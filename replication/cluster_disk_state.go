@@ -148,10 +148,10 @@ func (p *PeerDevice) asOurPrimary(leader *standing.Standing, followed bool) clus
 	}
 }
 
-// superseded reports whether a peer has a newer generation than ours, or is the witness of one. A peer that
+// superseded reports whether a peer has a newer generation than ours, or is the informant of one. A peer that
 // merely got our own Primary's new generation before us does not count.
 func (d *Device) superseded() bool {
-	if d.witnessedNewer(d.lineage.Current()) {
+	if d.knowsOfNewer(d.lineage.Current()) {
 		return true
 	}
 	for p := range d.members() {
@@ -311,12 +311,12 @@ func (p *PeerDevice) view() state.Disk {
 }
 
 // behindOthers reports whether we or another peer have, or know of, a newer generation than this peer's. A disk at
-// the dead end of a fork is behind too, as long as a connected disk has the data that we have witnessed (rule 26).
+// the dead end of a fork is behind too, as long as a connected disk has the data that we remember (rule 26).
 func (p *PeerDevice) behindOthers(theirs *standing.Standing) bool {
 	if theirs.Is(standing.Follows) || p.prevails() {
 		return false
 	}
-	if p.dev.witnessedNewer(theirs.Gen) || p.dev.isDeadEnd(theirs.Gen) && p.dev.reachesWitnessedData() {
+	if p.dev.knowsOfNewer(theirs.Gen) || p.dev.isDeadEnd(theirs.Gen) && p.dev.reachesRememberedData() {
 		return true
 	}
 	for q := range p.dev.members() {

@@ -157,7 +157,7 @@ func (p *PeerDevice) onMemberState(word wire.StateWord) error {
 	if !n.usable() {
 		return nil
 	}
-	p.witnessPeer()
+	p.rememberPeersData()
 	if meets {
 		p.answerFirstState(word)
 	} else if claim == state.Negotiating && before != claim {
@@ -285,7 +285,7 @@ func (p *PeerDevice) noteWhoGivesWay(role state.Role) {
 	default:
 		return
 	}
-	d.place.witness.Forget(w.losingGeneration)
+	d.place.informant.Forget(w.losingGeneration)
 	winner := w.told.Current
 	if w.ruledKin == uuid9.Older {
 		winner = w.said.Current

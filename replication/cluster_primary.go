@@ -174,10 +174,10 @@ func (d *Device) goBackToRecordedGeneration() {
 		return theirs.Whole() && d.lineage.MayExpose(theirs.Gen)
 	}
 	exposure := cluster.Exposure{Stage: d.lineage.Stage(),
-		IsNext:      d.lineage.MayExpose(next),
-		HasData:     d.place.leads || d.leaders() != 0,
-		IsInReach:   d.disk >= state.Outdated && d.lineage.MayExpose(d.lineage.Current()) || d.anyMember(hasExposed),
-		IsWitnessed: d.witnessedNewer(gen),
+		IsNext:       d.lineage.MayExpose(next),
+		HasData:      d.place.leads || d.leaders() != 0,
+		IsInReach:    d.disk >= state.Outdated && d.lineage.MayExpose(d.lineage.Current()) || d.anyMember(hasExposed),
+		IsRemembered: d.knowsOfNewer(gen),
 	}
 	if exposure.GoesBack() {
 		d.lineage.Withdraw(gen | uuid.PrimaryBit)
@@ -273,7 +273,7 @@ func (d *Device) answerTimer() {
 	}
 	votes := d.noteAwaitedVotes()
 	for p := range d.members() {
-		owesStanding := p.silent() || begins && p.lags() || d.lineage.Stage() == lineage.Witnessing && p.isNoWitnessYet()
+		owesStanding := p.silent() || begins && p.lags() || d.lineage.Stage() == lineage.Informing && p.isNoInformantYet()
 		owesVote := begins && votes.peers&p.conn.node() != 0
 		switch due, voteDue := p.answerDue(d.place.askedAt), p.answerDue(votes.since); {
 		case due > d.c.now:

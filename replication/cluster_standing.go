@@ -61,8 +61,8 @@ func (d *Device) standingFlags(hasDirectLeader bool) standing.Flags {
 		standing.Turns.If(d.lineage.Stage() == lineage.Asking) |
 		standing.Lone.If(d.c.peersConfigured() == 1 && !d.knowsOfUnconfiguredDisk()) |
 		standing.Returns.If(pl.leads && d.c.hasHandedOver) |
-		standing.Settled.If(pl.witness.IsNewest(d.shownOrOwn())) |
-		standing.Relays.If(pl.witness.relaying)
+		standing.Settled.If(pl.informant.IsNewest(d.shownOrOwn())) |
+		standing.Relays.If(pl.informant.relaying)
 }
 
 // asOurSource describes the peer as a possible source of a resync. isDirect says that it is the volume's directLeader.

@@ -83,7 +83,7 @@ type place struct {
 	rests    bool  // Our disk has failed such a write, and restEnds has not come yet.
 
 	awaited   awaitedVotes
-	witness   witness
+	informant informant
 	excusedBy nodes.Set // The peers that we have left with an Outdated disk, and have not met since.
 }
 

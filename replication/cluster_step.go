@@ -65,7 +65,7 @@ func (d *Device) runVolumeRules() {
 	d.stepRecord()
 	d.goBackToRecordedGeneration()
 	d.returnToConfirmedGeneration()
-	d.witnessOwnData()
+	d.rememberOwnData()
 	d.judgeDisk()
 	for p := range d.members() {
 		p.followDiskless()
@@ -222,7 +222,7 @@ func (d *Device) afterInCluster(was, is state.Disk) {
 		d.lineage.OwnDiskLost()
 	}
 	if was == state.UpToDate && is <= state.Failed {
-		d.witnessLeavingDisk()
+		d.rememberLeavingDisk()
 	}
 	if is <= state.Inconsistent {
 		d.place.mayHaveFailedWrite = 0 // The disk has lost its stamp.

@@ -90,7 +90,7 @@ func (d *Device) checkClusterRules() error {
 		Leads: pl.leads, DiskIsShown: uuid.Same(d.lineage.Current(), d.lineage.Exposed()), Announcing: pl.awaitsFollowers, Survives: pl.survivorDeadline != 0,
 		Stage: d.lineage.Stage(), HoldsWrites: d.lineage.HoldsWrites(), GenerationDue: d.lineage.IsDue(), HasProposed: d.lineage.Proposed() != 0,
 		Follows: pl.follows, Writers: pl.writers,
-		Quorate: d.quorate && c.countsVotes(), Overtaken: pl.witness.overtaken, Minority: d.ledger.verdict.minority,
+		Quorate: d.quorate && c.countsVotes(), Overtaken: pl.informant.overtaken, Minority: d.ledger.verdict.minority,
 	}
 	unreached := c.cluster.knownPrimaries &^ c.self()
 	for _, p := range d.peerDevices() {

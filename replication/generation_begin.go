@@ -48,9 +48,9 @@ func (d *Device) continueNewGeneration() {
 		d.c.markRulesDue()
 	case lineage.Begin:
 		d.beginGeneration()
-	case lineage.AskWitnesses:
-		d.witnessSettled(l.Exposed(), d.c.cfg.NodeID)
-		l.AskWitnesses()
+	case lineage.AskInformants:
+		d.rememberSettled(l.Exposed(), d.c.cfg.NodeID)
+		l.AskInformants()
 		d.askMembers()
 	default:
 		l.End(step, d.place.stamp.Line)
@@ -71,16 +71,16 @@ func (d *Device) proposedOrNext() uint64 {
 func (d *Device) newGenerationFacts() lineage.Cluster {
 	pl := &d.place
 	return lineage.Cluster{Leads: pl.leads, MayGoOn: d.mayGoOnAlone(),
-		AnyLacks:        d.anyLacks(),
-		MustPropose:     d.hasSecondPrimary() && !d.mayBeNext(d.lineage.Proposed()),
-		AwaitsRecord:    d.awaitsSuccessor(),
-		HasDrawn:        d.mayBeNext(d.lineage.Drawn()),
-		AwaitsAnswers:   pl.awaitsFollowers || d.anyMember((*PeerDevice).holdsUp),
-		Stable:          d.generationIsStable(),
-		OnGoodDisk:      d.disk == state.UpToDate || d.peerServes(),
-		NeedsWitnesses:  d.needsWitnesses() || d.recorded(),
-		AwaitsWitnesses: d.anyMember((*PeerDevice).isNoWitnessYet) || d.awaitsConfirmation(),
-		HasSuccessor:    d.recorded() && d.successor() != 0,
+		AnyLacks:         d.anyLacks(),
+		MustPropose:      d.hasSecondPrimary() && !d.mayBeNext(d.lineage.Proposed()),
+		AwaitsRecord:     d.awaitsSuccessor(),
+		HasDrawn:         d.mayBeNext(d.lineage.Drawn()),
+		AwaitsAnswers:    pl.awaitsFollowers || d.anyMember((*PeerDevice).holdsUp),
+		Stable:           d.generationIsStable(),
+		OnGoodDisk:       d.disk == state.UpToDate || d.peerServes(),
+		NeedsInformants:  d.needsInformants() || d.recorded(),
+		AwaitsInformants: d.anyMember((*PeerDevice).isNoInformantYet) || d.awaitsConfirmation(),
+		HasSuccessor:     d.recorded() && d.successor() != 0,
 	}
 }
 

@@ -22,7 +22,7 @@ func (p *PeerDevice) noteIfLeftOut() {
 // anyLacks reports whether the writes of a Primary need a generation that no other node has seen.
 func (d *Device) anyLacks() bool {
 	switch {
-	case !d.feedsAllPeers(), d.place.witness.IsSuperseded(d.lineage.Exposed()):
+	case !d.feedsAllPeers(), d.place.informant.IsSuperseded(d.lineage.Exposed()):
 		return true
 	case d.recorded():
 		return true // An image that a node took of its disk while it was away must not pass for current.
@@ -32,7 +32,7 @@ func (d *Device) anyLacks() bool {
 
 // feedsAllPeers reports whether every peer is connected, and every peer's disk is known to get all writes. A
 // client that is away counts too, because its applications may wait for the data as they are now. Data that an
-// administrator has preferred to newer ones need a generation of their own, or the witnesses would outdate them.
+// administrator has preferred to newer ones need a generation of their own, or the informants would outdate them.
 func (d *Device) feedsAllPeers() bool {
 	for _, p := range d.peerDevices() {
 		switch {
@@ -59,7 +59,7 @@ func (d *Device) beginWhileWhole() {
 
 // storeGenerationOfAdmin stores the generation that an administrator has begun while no peer was connected. No other
 // node has seen that generation, so a new generation that was due is no longer needed. Under quorum the new generation
-// stays due, because the administrator's generation has no witnesses.
+// stays due, because the administrator's generation has no informants.
 func (d *Device) storeGenerationOfAdmin(then func(ok bool)) {
 	c, gen, losses := d.c, d.lineage.Exposed(), d.c.cluster.losses
 	d.store.Sync(func(ok bool) {

@@ -97,7 +97,7 @@ func (p *PeerDevice) doubtThirdNodes() {
 				IsBehind:   q.isWholeKernel() && q.disk != state.UpToDate,
 				IsTarget:   q.isInconsistentKernel(),
 			})
-			q.exchange().kernel.ForgetWitness()
+			q.exchange().kernel.ForgetSource()
 		}
 		q.dirtyInSameGeneration = doubt != kernelpeer.NoDoubt
 		if doubt == kernelpeer.DoubtUnlessNamed || doubt == kernelpeer.DoubtForAWhile {

@@ -12,20 +12,20 @@ import (
 
 // A Primary's quorum may rest on nodes that do not get its writes: tie-breakers, nodes whose disk is
 // detached, and targets of a resync. Such a node could give its next vote to a disk that lacks those
-// writes. So every node is a witness: it remembers the newest generation that was in use, and tells
+// writes. So every node is an informant: it remembers the newest generation that was in use, and tells
 // each peer whose data are older. A Primary answers no write in a new generation before all of its
-// peers are witnesses of that generation. Any later quorum then contains a node that knows of it.
+// peers are informants of that generation. Any later quorum then contains a node that knows of it.
 //
-// A witness only reports generations that it has seen to be ancestors of the newest one. What it does
-// not recognise it leaves alone, so a witness that was away for long never outdates a good disk.
+// An informant only reports generations that it has seen to be ancestors of the newest one. What it does
+// not recognise it leaves alone, so an informant that was away for long never outdates a good disk.
 //
 // The knowledge is in memory. A tie-breaker may lose it without harm. A disk that has lost its
 // tie-breaker does not get quorum back from it, and keepsQuorumInTie keeps the tie-breaker itself from
 // using that disk. A node with a disk that loses it is the limit that docs/internals/cluster.md describes.
 
-// witness is what a volume remembers of the generations that were in use.
-type witness struct {
-	cluster.Witness
+// informant is what a volume remembers of the generations that were in use.
+type informant struct {
+	cluster.Informant
 
 	// relaying is true while we wait for our peers to hear of Newest on behalf of a Primary without a
 	// disk. Such a Primary may have its quorum from us, without reaching the nodes that give us ours.
@@ -47,9 +47,9 @@ func (p *PeerDevice) prevails() bool {
 	return w.ruledKin == uuid9.Older && uuid.Same(w.losingGeneration, p.dev.lineage.Current())
 }
 
-// witnessSettled notes the settled generation that the Primary with the given node-id uses.
-func (d *Device) witnessSettled(gen uint64, primary uint8) {
-	w := &d.place.witness
+// rememberSettled notes the settled generation that the Primary with the given node-id uses.
+func (d *Device) rememberSettled(gen uint64, primary uint8) {
+	w := &d.place.informant
 	if w.IsNewest(gen) || w.IsSuperseded(gen) || primary != d.c.cfg.NodeID && d.isDeadEnd(gen) {
 		return
 	}
@@ -86,10 +86,10 @@ func (d *Device) descentOf(gen uint64) *uuid9.Said {
 	return fallback
 }
 
-// witnessPeer notes the settled generation that a peer's standing names. It runs before we echo that
-// standing, so the echo tells the peer that we are a witness.
-func (p *PeerDevice) witnessPeer() {
-	d, w, heard := p.dev, &p.dev.place.witness, &p.exchange().heard
+// rememberPeersData notes the settled generation that a peer's standing names. It runs before we echo that
+// standing, so the echo tells the peer that we are an informant.
+func (p *PeerDevice) rememberPeersData() {
+	d, w, heard := p.dev, &p.dev.place.informant, &p.exchange().heard
 	if !p.established() || !heard.Is(standing.Settled) || p.givesWay() {
 		return
 	}
@@ -100,7 +100,7 @@ func (p *PeerDevice) witnessPeer() {
 		return
 	}
 	wasKnown := w.IsNewest(heard.Shown)
-	d.witnessSettled(heard.Shown, p.conn.peer)
+	d.rememberSettled(heard.Shown, p.conn.peer)
 	isNews := !wasKnown && w.IsNewest(heard.Shown) // A generation that we refuse would be news at every standing.
 	if isNews && heard.Disk < state.Inconsistent && d.disk == state.UpToDate && d.c.countsVotes() {
 		w.relaying = true
@@ -108,31 +108,31 @@ func (p *PeerDevice) witnessPeer() {
 	}
 }
 
-// witnessOwnData notes the generation that our applications use as soon as it is settled, and ends a
+// rememberOwnData notes the generation that our applications use as soon as it is settled, and ends a
 // relay that all peers have answered.
-func (d *Device) witnessOwnData() {
+func (d *Device) rememberOwnData() {
 	pl := &d.place
-	if pl.witness.relaying && !d.anyMember((*PeerDevice).silent) {
-		pl.witness.relaying = false
+	if pl.informant.relaying && !d.anyMember((*PeerDevice).silent) {
+		pl.informant.relaying = false
 	}
-	if pl.witness.overtaken != d.overtaken() {
+	if pl.informant.overtaken != d.overtaken() {
 		d.c.followQuorum()
 	}
-	if pl.leads && !pl.awaitsFollowers && !pl.witness.IsNewest(d.lineage.Exposed()) && d.mayGoOnAlone() && d.generationIsStable() {
-		d.witnessSettled(d.lineage.Exposed(), d.c.cfg.NodeID)
+	if pl.leads && !pl.awaitsFollowers && !pl.informant.IsNewest(d.lineage.Exposed()) && d.mayGoOnAlone() && d.generationIsStable() {
+		d.rememberSettled(d.lineage.Exposed(), d.c.cfg.NodeID)
 	}
 }
 
-// witnessLeavingDisk remembers the generation of a good disk that we give up while no node writes.
-func (d *Device) witnessLeavingDisk() {
+// rememberLeavingDisk remembers the generation of a good disk that we give up while no node writes.
+func (d *Device) rememberLeavingDisk() {
 	if !d.store.IsOpen() || d.c.inUse() || d.place.writers != 0 {
 		return // While there is a Primary, the Primary says which generation is settled.
 	}
 	if _, stored, _ := d.store.LastStored(); d.disk == state.Failed && !uuid.Same(stored, d.lineage.Current()) {
-		return // No disk may ever have stored this generation, and a witness of it would refuse all current disks.
+		return // No disk may ever have stored this generation, and an informant of it would refuse all current disks.
 	}
-	if descent := d.descent(); d.place.witness.ContinuesIn(descent) {
-		d.place.witness.Newest = descent
+	if descent := d.descent(); d.place.informant.ContinuesIn(descent) {
+		d.place.informant.Newest = descent
 	}
 }
 
@@ -143,16 +143,16 @@ func (p *PeerDevice) supersededGeneration() uint64 {
 	if heard.Is(standing.Leads) {
 		gen = heard.Shown
 	}
-	if p.dev.place.witness.IsSuperseded(gen) || heard.Is(standing.Leads) && p.dev.isDeadEnd(gen) {
+	if p.dev.place.informant.IsSuperseded(gen) || heard.Is(standing.Leads) && p.dev.isDeadEnd(gen) {
 		return gen
 	}
 	return 0
 }
 
-// witnessedNewer reports whether we or a peer know that the cluster has gone on from gen. The record's word always
-// holds (rule 7). That of a witness does not hold where all disks are there to be compared, because an administrator
+// knowsOfNewer reports whether we or a peer know that the cluster has gone on from gen. The record's word always
+// holds (rule 7). That of an informant does not hold where all disks are there to be compared, because an administrator
 // may have discarded the newer data.
-func (d *Device) witnessedNewer(gen uint64) bool {
+func (d *Device) knowsOfNewer(gen uint64) bool {
 	if !d.isCurrent(gen) {
 		return true
 	}
@@ -160,51 +160,51 @@ func (d *Device) witnessedNewer(gen uint64) bool {
 		superseded := p.exchange().heard.Superseded
 		return superseded != 0 && uuid.Same(superseded, gen) && !p.givesWay()
 	}
-	return (d.place.witness.IsSuperseded(gen) || d.anyMember(says)) && !d.disksDecide()
+	return (d.place.informant.IsSuperseded(gen) || d.anyMember(says)) && !d.disksDecide()
 }
 
-// overtaken reports whether we are a Primary whose data a witness knows to be old. Such a Primary has
+// overtaken reports whether we are a Primary whose data an informant knows to be old. Such a Primary has
 // no quorum. Beside a second Primary the news may only have come before that Primary's own word.
 func (d *Device) overtaken() bool {
 	pl := &d.place
 	if !pl.leads {
 		return false
 	}
-	isOld := d.witnessedNewer(d.lineage.Exposed()) || d.isDeadEnd(d.lineage.Exposed()) && (!d.disksDecide() || d.reachesWitnessedData())
+	isOld := d.knowsOfNewer(d.lineage.Exposed()) || d.isDeadEnd(d.lineage.Exposed()) && (!d.disksDecide() || d.reachesRememberedData())
 	return isOld && !d.hasSecondPrimary() && pl.survivorDeadline == 0
 }
 
-// isDeadEnd reports whether we have witnessed that the cluster went on from the parent of gen in another generation.
+// isDeadEnd reports whether we remember that the cluster went on from the parent of gen in another generation.
 // No Primary may use gen then, whether it is a peer or this node. Under a record generations do not fork.
-func (d *Device) isDeadEnd(gen uint64) bool { return !d.recorded() && d.place.witness.IsSibling(gen) }
+func (d *Device) isDeadEnd(gen uint64) bool { return !d.recorded() && d.place.informant.IsSibling(gen) }
 
-// reachesWitnessedData reports whether a peer's whole disk has the generation that we have witnessed, or a later one.
+// reachesRememberedData reports whether a peer's whole disk has the generation that we remember, or a later one.
 // No administrator has discarded those data then, so a dead end stays one even if all disks are connected (rule 26).
-func (d *Device) reachesWitnessedData() bool {
+func (d *Device) reachesRememberedData() bool {
 	return d.anyMember(func(p *PeerDevice) bool {
 		theirs, said := p.peerStanding(), p.exchange().said
-		return theirs.Whole() && said != nil && d.place.witness.ContinuesIn(said) && !p.givesWay()
+		return theirs.Whole() && said != nil && d.place.informant.ContinuesIn(said) && !p.givesWay()
 	})
 }
 
 // chooseOwnBranch is called for primary --force. If our disk is at a dead end, the administrator has given up the
-// generation that we have witnessed.
+// generation that we remember.
 func (d *Device) chooseOwnBranch() {
 	if d.attached() && d.isDeadEnd(d.lineage.Current()) {
-		d.place.witness.Newest = nil
+		d.place.informant.Newest = nil
 	}
 }
 
-// needsWitnesses reports whether our quorum may rest on a node that does not have our generation on disk.
-func (d *Device) needsWitnesses() bool {
+// needsInformants reports whether our quorum may rest on a node that does not have our generation on disk.
+func (d *Device) needsInformants() bool {
 	if !d.c.countsVotes() {
 		return false
 	}
 	return d.disk < state.Inconsistent || d.anyMember(func(p *PeerDevice) bool { return p.disk != state.UpToDate })
 }
 
-// isNoWitnessYet reports whether the peer, or one of the peers that it relays to, is yet to hear of our
+// isNoInformantYet reports whether the peer, or one of the peers that it relays to, is yet to hear of our
 // generation.
-func (p *PeerDevice) isNoWitnessYet() bool {
+func (p *PeerDevice) isNoInformantYet() bool {
 	return p.silent() || p.exchange().heard.Is(standing.Relays)
 }

@@ -37,9 +37,9 @@ func (c *Core) countQuorum() {
 	for _, d := range c.vols {
 		had := d.quorate
 		d.reviewExcuses()
-		d.place.witness.overtaken = d.overtaken()
+		d.place.informant.overtaken = d.overtaken()
 		d.ledger.verdict = d.recordVerdict()
-		barred := d.place.witness.overtaken || d.ledger.verdict.minority || d.ledger.verdict.replaced
+		barred := d.place.informant.overtaken || d.ledger.verdict.minority || d.ledger.verdict.replaced
 		d.quorate = !c.countsVotes() || !barred && d.quorateAmong(^nodes.Set(0))
 		d.noteCopiesWithQuorum()
 		d.noteNeededPeers()

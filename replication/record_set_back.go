@@ -178,19 +178,19 @@ func (c *Core) onTally(n *Connection, p *PeerDevice, ev *Event) error {
 
 // mendSetBack restores the invariant that each block in which two disks differ has a bit. All connections of a
 // Secondary begin anew, because what was decided over them does not hold. A Primary keeps those that work.
-func (d *Device) mendSetBack(witness *PeerDevice, seen sighting) {
-	disk := cluster.SetBack{InUse: d.c.inUse(), PeerDiscards: witness.conn.session.PeerDiscards(), OtherGeneration: d.hasLeftGenerationOf(seen),
+func (d *Device) mendSetBack(teller *PeerDevice, seen sighting) {
+	disk := cluster.SetBack{InUse: d.c.inUse(), PeerDiscards: teller.conn.session.PeerDiscards(), OtherGeneration: d.hasLeftGenerationOf(seen),
 		HasGoodPrimary: d.directLeader() != nil}
 	keepsState := disk.KeepsState()
 	if !keepsState {
 		d.negotiated = state.Inconsistent
 	}
 	for _, p := range d.peerDevices() {
-		if p != nil && p.conn.usable() && !disk.KeepsConnection(p.established(), p == witness) {
+		if p != nil && p.conn.usable() && !disk.KeepsConnection(p.established(), p == teller) {
 			p.conn.connectAnew("our disk was set back to an older image: connecting anew")
 		}
 	}
-	d.traceSetBack(witness, keepsState)
+	d.traceSetBack(teller, keepsState)
 	if keepsState || d.disk < state.Inconsistent {
 		d.markAllBlocks(func(p *PeerDevice) bool { return !p.established() }, func(bool) {})
 		return
@@ -226,8 +226,8 @@ func (d *Device) hasLeftGenerationOf(seen sighting) bool {
 	return !uuid.Same(d.lineage.Current(), seen.gen)
 }
 
-func (d *Device) traceSetBack(witness *PeerDevice, keepsState bool) {
-	why := fmt.Sprintf("the comparison with node %d shows that this disk has had later writes, so it was restored from an image or has lost what it had flushed. ", witness.conn.peer)
+func (d *Device) traceSetBack(teller *PeerDevice, keepsState bool) {
+	why := fmt.Sprintf("the comparison with node %d shows that this disk has had later writes, so it was restored from an image or has lost what it had flushed. ", teller.conn.peer)
 	if keepsState {
 		why += "The next resync copies all blocks. If the disk has been used or synchronised since it was set back, run verify"
 	} else {

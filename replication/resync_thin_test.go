@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/urbd/urbd/internal/release"
-	"github.com/urbd/urbd/replication/internal/uuid9"
 	"github.com/urbd/urbd/replication/internal/syncrate"
+	"github.com/urbd/urbd/replication/internal/uuid9"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/transport/wire"
@@ -16,7 +16,7 @@ import (
 func (r *rig) thin() {
 	r.d().limits.Thin = true
 	r.n().release, r.n().version = release.Current, 118 // The first level with P_RS_SPLIT.
-	if r.p().repl == state.SyncTarget { // At that level a source has told its generations, and that it has begun.
+	if r.p().repl == state.SyncTarget {                 // At that level a source has told its generations, and that it has begun.
 		r.p().exchange().said, r.p().peerRepl = &uuid9.Said{Current: r.d().lineage.Current()}, uint8(state.SyncSource)
 	}
 }

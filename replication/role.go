@@ -37,7 +37,7 @@ func (c *Core) promote(cmd *Command) {
 	if c.role == state.Primary {
 		switch {
 		case c.raiseDisks(cmd):
-		case cmd.Force && (c.isReplaced() || slices.ContainsFunc(c.vols, func(d *Device) bool { return d.place.witness.overtaken })):
+		case cmd.Force && (c.isReplaced() || slices.ContainsFunc(c.vols, func(d *Device) bool { return d.place.informant.overtaken })):
 			c.reply(cmd.ID, state.SSNoQuorum, "Another node has been promoted since this one was Primary. Run 'secondary --force' here.")
 		case cmd.Force && c.endRecordsOfLostVotes():
 			c.afterVotesAreStored(func() { c.reply(cmd.ID, state.SSSuccess, "") })

@@ -472,7 +472,7 @@ func (p *PeerDevice) owesAnswer() bool {
 	if d.lineage.Stage() <= lineage.Wanted { // No generation is being begun.
 		return d.place.awaitsFollowers && p.silent()
 	}
-	return p.silent() || p.lags() || d.lineage.Stage() == lineage.Witnessing && p.isNoWitnessYet() || d.ledger.rules.Awaited()&p.conn.node() != 0
+	return p.silent() || p.lags() || d.lineage.Stage() == lineage.Informing && p.isNoInformantYet() || d.ledger.rules.Awaited()&p.conn.node() != 0
 }
 
 func (d *Device) countVotes() Votes {

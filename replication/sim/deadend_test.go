@@ -9,14 +9,14 @@ import (
 )
 
 // In this life the nodes keep no record. A node without its disk votes for a generation in which writes are answered.
-// It then gets a sibling of that generation by a resync, and is promoted. It must heed what it has witnessed itself.
-func TestWitnessIsPromotedAtADeadEnd(t *testing.T) {
+// It then gets a sibling of that generation by a resync, and is promoted. It must heed what it remembers itself.
+func TestInformantIsPromotedAtADeadEnd(t *testing.T) {
 	if l := LiveCluster(Options{Seed: 92038009}); l.Fail != nil {
 		t.Error(l.Fail.What)
 	}
 }
 
-// These are the same steps. Only primary --force lets the witness use the data that lack the answered write.
+// These are the same steps. Only primary --force lets the informant use the data that lack the answered write.
 func TestOnlyForceLeadsOutOfADeadEnd(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.do(nB, detaching)
@@ -53,7 +53,7 @@ func TestOnlyForceLeadsOutOfADeadEnd(t *testing.T) {
 var besideAClientWithoutRecords = []setup{majority, clients(nD), func(s *stage) { s.prepare = func() { s.withoutRecords() } }}
 
 // forksBesideAClient has one disk begin a generation of which no other disk hears, and die. The disk good then answers
-// a write in a sibling of that generation, which the client D witnesses. Disk B is detached meanwhile.
+// a write in a sibling of that generation, which the client D hears of. Disk B is detached meanwhile.
 func (s *stage) forksBesideAClient(deadEnd, good int) {
 	s.do(nB, detaching)
 	s.kill(good)
@@ -73,7 +73,7 @@ func (s *stage) forksBesideAClient(deadEnd, good int) {
 }
 
 // Forked disks refuse each other, but a client reaches them all. Comparing them decides nothing, so the client has to
-// go by what it has witnessed (rule 26).
+// go by what it remembers (rule 26).
 func TestClientBetweenForkedDisks(t *testing.T) {
 	orders := map[string]func(s *stage, good int){
 		"promoted after the good disk is back": func(s *stage, good int) {
@@ -121,7 +121,7 @@ func (s *stage) discardsFor(loser, winner int) {
 	s.await("one generation", func() bool { return s.vol(loser).gen() == s.vol(winner).gen() })
 }
 
-// An administrator may prefer the dead end. What the client has witnessed must not keep it from those data.
+// An administrator may prefer the dead end. What the client remembers must not keep it from those data.
 func TestClientUsesTheDeadEndThatWasChosen(t *testing.T) {
 	play(t, 4, func(s *stage) {
 		s.forNothing(func() { s.forksBesideAClient(nA, nC) })
@@ -133,9 +133,9 @@ func TestClientUsesTheDeadEndThatWasChosen(t *testing.T) {
 	}, besideAClientWithoutRecords...)
 }
 
-// The restarted client has forgotten the other branch, and calls the dead end settled. The witness B does not accept
+// The restarted client has forgotten the other branch, and calls the dead end settled. The informant B does not accept
 // that, so it has nothing to relay. It must not ask its peers for their standings over and over.
-func TestWitnessRelaysNoDeadEnd(t *testing.T) {
+func TestInformantRelaysNoDeadEnd(t *testing.T) {
 	play(t, 4, func(s *stage) {
 		s.forksBesideAClient(nA, nC)
 		s.kill(nD)

@@ -29,7 +29,7 @@ func (f knownFault) String() string { return knownPrefix + string(f) }
 type voters map[*Node]int
 
 // votersOf returns the voters that the quorum of the Primary of v may rest on. A Primary without a disk may have its
-// quorum from its peers' peers. Among kernels a tie-breaker is listed too, because it cannot be a witness.
+// quorum from its peers' peers. Among kernels a tie-breaker is listed too, because it cannot be an informant.
 func (s *saga) votersOf(v *Volume) voters {
 	all := voters{}
 	borrows := !v.attached

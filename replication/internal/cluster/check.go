@@ -32,7 +32,7 @@ type Volume struct {
 	PrimaryOutOfReach bool      // The cluster has a Primary that is not connected to the node.
 
 	Quorate   bool
-	Overtaken bool // A witness knows that the data which applications see are old.
+	Overtaken bool // An informant knows that the data which applications see are old.
 	Minority  bool // The node and its peers are no majority of the record's voters.
 
 	Members []Member
@@ -99,7 +99,7 @@ func (v *Volume) brokenInvariant() string {
 	case v.Quorate && v.Minority:
 		return "the volume has quorum without a majority of the voters (rule 25)"
 	case v.Quorate && v.Overtaken:
-		return "a Primary has quorum although a witness knows newer data (rule 26)"
+		return "a Primary has quorum although an informant knows newer data (rule 26)"
 	case v.HasProposed && v.Stage != lineage.Asking:
 		return "a generation is proposed, and the peers are not being asked about it (rule 27)"
 	case v.Survives && !v.Announcing:

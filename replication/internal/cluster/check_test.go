@@ -52,7 +52,7 @@ func TestCheck(t *testing.T) {
 		{soundPrimary, func(_ *Volume, m *Member) { m.Repl = state.WFBitMapS }, "is offered a resync"},
 		{soundPrimary, func(_ *Volume, m *Member) { m.Excused = true }, "is excused"},
 		{soundPrimary, func(v *Volume, _ *Member) { v.Minority = true }, "without a majority"},
-		{soundPrimary, func(v *Volume, _ *Member) { v.Overtaken = true }, "a witness knows"},
+		{soundPrimary, func(v *Volume, _ *Member) { v.Overtaken = true }, "an informant knows"},
 		{soundPrimary, func(v *Volume, _ *Member) { v.Overtaken, v.Minority, v.Quorate = true, true, false }, ""},
 		{soundPrimary, func(v *Volume, _ *Member) { v.HasProposed = true }, "is proposed"},
 		{soundPrimary, func(v *Volume, _ *Member) { v.Survives = true }, "is not settled"},

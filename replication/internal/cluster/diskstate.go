@@ -15,7 +15,7 @@ type Secondary struct {
 	Disk state.Disk
 
 	LacksShownData bool // The node is about to resume as Primary, and its applications have seen newer data.
-	Superseded     bool // A peer has a newer generation, or is the witness of one.
+	Superseded     bool // A peer has a newer generation, or is the informant of one.
 	StaysExcused   bool // A node that has excused this disk may have gone on without it.
 	Rechecks       bool // The node was demoted without quorum, and a peer is about to confirm its data by a resync.
 

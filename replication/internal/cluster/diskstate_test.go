@@ -26,7 +26,7 @@ func TestJudgeDisk(t *testing.T) {
 		want Verdict
 	}{
 		{"our applications saw more", Secondary{Disk: upToDate, LacksShownData: true}, Verdict{Disk: outdated}},
-		{"a witness beats an equal Primary", Secondary{Disk: upToDate, Superseded: true, HasPrimary: true, Primary: equal}, Verdict{Disk: outdated}},
+		{"an informant beats an equal Primary", Secondary{Disk: upToDate, Superseded: true, HasPrimary: true, Primary: equal}, Verdict{Disk: outdated}},
 		{"so does an excuse", Secondary{Disk: outdated, StaysExcused: true, HasPrimary: true, Primary: equal}, Verdict{Disk: outdated}},
 		{"a disk that awaits a recheck does not follow", Secondary{Disk: upToDate, Rechecks: true, HasPrimary: true, Primary: equal}, Verdict{Disk: consistent}},
 		{"equal data begin to follow", beside(outdated, equal), joins},

@@ -66,11 +66,11 @@ func (c *Choice) Outcome(leads bool, stamp standing.Stamp, stage lineage.Stage) 
 
 // Exposure describes the generation that a Primary's applications see.
 type Exposure struct {
-	Stage       lineage.Stage
-	IsNext      bool // The Primary's last record counts, and names this generation only as Next.
-	HasData     bool // This Primary or a second one has announced data.
-	IsInReach   bool // A consistent disk in reach has this generation.
-	IsWitnessed bool // A witness calls the disks of the generation before it Outdated.
+	Stage        lineage.Stage
+	IsNext       bool // The Primary's last record counts, and names this generation only as Next.
+	HasData      bool // This Primary or a second one has announced data.
+	IsInReach    bool // A consistent disk in reach has this generation.
+	IsRemembered bool // An informant calls the disks of the generation before it Outdated.
 }
 
 // GoesBack reports whether the Primary returns to the generation before the exposed one (rule 19). No write has been
@@ -78,5 +78,5 @@ type Exposure struct {
 // that insisted on it would refuse current disks forever. While it is storing a generation of its own,
 // Lineage.NextStep decides this.
 func (e Exposure) GoesBack() bool {
-	return e.IsNext && !e.HasData && !e.IsInReach && !e.IsWitnessed && e.Stage != lineage.Storing
+	return e.IsNext && !e.HasData && !e.IsInReach && !e.IsRemembered && e.Stage != lineage.Storing
 }

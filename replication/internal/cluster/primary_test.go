@@ -56,7 +56,7 @@ func TestExposureGoesBack(t *testing.T) {
 		{"writes may have been answered in the generation", Exposure{}, false},
 		{"a Primary uses the generation", Exposure{IsNext: true, HasData: true}, false},
 		{"a disk in reach has it", Exposure{IsNext: true, IsInReach: true}, false},
-		{"the older disks are Outdated", Exposure{IsNext: true, IsWitnessed: true}, false},
+		{"the older disks are Outdated", Exposure{IsNext: true, IsRemembered: true}, false},
 		{"the Primary is storing it", Exposure{IsNext: true, Stage: lineage.Storing}, false},
 	} {
 		if got := c.is.GoesBack(); got != c.want {

@@ -15,8 +15,8 @@ type doubts struct {
 	asked     Direction // The direction of the last of those requests, while it is unanswered.
 	copiedAt  int64     // When the kernel last granted such a request, or 0.
 	notBefore int64     // We make no request before this time.
-	witness   nodes.Set // Until then this source of our last resync may still say that the kernel is equal to it.
-	lapses    bool      // If the witness keeps its good disk until then, our doubt ends without its word.
+	source    nodes.Set // Until then this source of our last resync may still say that the kernel is equal to it.
+	lapses    bool      // If that source keeps its good disk until then, our doubt ends without its word.
 
 	// These describe the last resync from the kernel.
 	wasAgreed bool      // A node has asked for it. It does not follow from a comparison of the disks.
@@ -94,7 +94,7 @@ func (m *Mirror) Asked() Direction { return m.asked }
 // EndAsking notes the answer, and returns when we may ask again.
 func (m *Mirror) EndAsking(granted bool, now int64) int64 {
 	m.asked, m.notBefore = NoResync, now
-	m.ForgetWitness()
+	m.ForgetSource()
 	if granted {
 		m.copies, m.refusals, m.copiedAt = m.copies+1, 0, now
 	} else {
@@ -183,14 +183,14 @@ func (m *Mirror) DoubtAfter(end ResyncEnd, third Third) Doubt {
 // AwaitWord puts off our request until the source of our resync has had time to name the kernel. It returns the end of
 // that time. doubt is DoubtUnlessNamed or DoubtForAWhile.
 func (m *Mirror) AwaitWord(doubt Doubt, source uint8, now int64) int64 {
-	m.witness, m.lapses = nodes.Of(int(source)), doubt == DoubtForAWhile
+	m.source, m.lapses = nodes.Of(int(source)), doubt == DoubtForAWhile
 	return m.AwaitWordAgain(now)
 }
 
 // AwaitWordAgain begins the wait of AwaitWord anew when the kernel's own resync has ended, because the source cannot have
 // named it any earlier. It returns the end of that wait, or 0 if we are not waiting.
 func (m *Mirror) AwaitWordAgain(now int64) int64 {
-	if m.witness == 0 {
+	if m.source == 0 {
 		return 0
 	}
 	m.notBefore = now + wordDelay
@@ -210,24 +210,24 @@ func (m *Mirror) IsLeftToSource() bool { return m.lapses }
 // disk. If the source is not among them, the doubt becomes ours to settle.
 func (m *Mirror) ReviewSource(upToDate nodes.Set, now int64) (hasEnded bool) {
 	switch {
-	case upToDate&m.witness == 0 || m.missedLastWrite:
+	case upToDate&m.source == 0 || m.missedLastWrite:
 		m.notBefore = now
 	case now < m.notBefore:
 		return false
 	default:
 		hasEnded = true
 	}
-	m.ForgetWitness()
+	m.ForgetSource()
 	return hasEnded
 }
 
-// ForgetWitness ends the wait that AwaitWord has begun, because another resync has changed our disk or is about to.
-func (m *Mirror) ForgetWitness() { m.witness, m.lapses = 0, false }
+// ForgetSource ends the wait that AwaitWord has begun, because another resync has changed our disk or is about to.
+func (m *Mirror) ForgetSource() { m.source, m.lapses = 0, false }
 
 // AwaitsWordOf reports whether our doubt of the kernel ends if the source names it.
 // isTarget says that the kernel's disk is Inconsistent.
 func (m *Mirror) AwaitsWordOf(source uint8, isTarget bool, now int64) bool {
-	return m.witness.Has(int(source)) && (isTarget || now < m.notBefore) && !m.missedLastWrite
+	return m.source.Has(int(source)) && (isTarget || now < m.notBefore) && !m.missedLastWrite
 }
 
 // NoteWrite notes whether the kernel has missed the latest write of a third node.

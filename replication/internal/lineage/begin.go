@@ -94,15 +94,15 @@ func (l *Lineage) EnterSuccessor(next uint64) {
 	l.seen, l.unseen, l.exposed = l.exposed, 0, next
 }
 
-// AskWitnesses takes the step AskWitnesses. The generation is stable, so applications may be shown it.
-func (l *Lineage) AskWitnesses() {
-	l.mustBeIn("a question to the witnesses", Storing, Storing)
-	l.stage, l.seen = Witnessing, 0
+// AskInformants takes the step AskInformants. The generation is stable, so applications may be shown it.
+func (l *Lineage) AskInformants() {
+	l.mustBeIn("a question to the informants", Storing, Storing)
+	l.stage, l.seen = Informing, 0
 }
 
 // End takes one of the steps that end an attempt. line is the line of our stamp.
 func (l *Lineage) End(step Step, line uint64) {
-	l.mustBeIn("the end of an attempt", Wanted, Witnessing)
+	l.mustBeIn("the end of an attempt", Wanted, Informing)
 	switch step {
 	case Cancel:
 		l.isDue = false

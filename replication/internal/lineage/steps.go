@@ -7,11 +7,11 @@ type Stage uint8
 
 // The stages follow each other in this order.
 const (
-	Idle       Stage = iota
-	Wanted           // A write is waiting for a new generation.
-	Asking           // We are asking the peers whether they are still there.
-	Storing          // The generation has begun, but is not yet stable on all disks.
-	Witnessing       // The generation is stable, but the peers that do not follow us have yet to witness it.
+	Idle      Stage = iota
+	Wanted          // A write is waiting for a new generation.
+	Asking          // We are asking the peers whether they are still there.
+	Storing         // The generation has begun, but is not yet stable on all disks.
+	Informing       // The generation is stable, but the peers that do not follow us have yet to hear of it.
 )
 
 // Cluster describes the surroundings of a Primary that is beginning a generation.
@@ -27,11 +27,11 @@ type Cluster struct {
 	AwaitsAnswers bool // A peer has yet to answer, or the other Primary goes first.
 
 	// These fields count afterwards.
-	Stable          bool // The generation is on stable storage on our disk and on all followers.
-	OnGoodDisk      bool // Our disk or a peer's is UpToDate.
-	NeedsWitnesses  bool // The quorum may rest on a node that does not follow us, or a record has to name the generation.
-	AwaitsWitnesses bool // Such a node has yet to answer, or that record does not count yet (rule 6).
-	HasSuccessor    bool // The record already names the generation after it, and no other Primary is going to begin that.
+	Stable           bool // The generation is on stable storage on our disk and on all followers.
+	OnGoodDisk       bool // Our disk or a peer's is UpToDate.
+	NeedsInformants  bool // The quorum may rest on a node that does not follow us, or a record has to name the generation.
+	AwaitsInformants bool // Such a node has yet to answer, or that record does not count yet (rule 6).
+	HasSuccessor     bool // The record already names the generation after it, and no other Primary is going to begin that.
 }
 
 // Step is what the Primary does next.
@@ -39,16 +39,16 @@ type Step uint8
 
 // Each step from Cancel on ends the attempt, and releases the writes that wait.
 const (
-	Wait         Step = iota
-	Ask               // It asks all peers for a new standing.
-	Draw              // It draws a generation for the record.
-	Begin             // It begins the generation.
-	AskWitnesses      // It tells all peers that the generation is settled.
-	Cancel            // No new generation is needed any more.
-	GiveUp            // None may begin now. One stays due.
-	Withdraw          // No disk is known to have the generation, so applications go back to the one before it.
-	Repeat            // No quorum knows of the generation, or the record has gone past it. Another one is due before a write is answered.
-	Finish            // Writes may be answered in the generation.
+	Wait          Step = iota
+	Ask                // It asks all peers for a new standing.
+	Draw               // It draws a generation for the record.
+	Begin              // It begins the generation.
+	AskInformants      // It tells all peers that the generation is settled.
+	Cancel             // No new generation is needed any more.
+	GiveUp             // None may begin now. One stays due.
+	Withdraw           // No disk is known to have the generation, so applications go back to the one before it.
+	Repeat             // No quorum knows of the generation, or the record has gone past it. Another one is due before a write is answered.
+	Finish             // Writes may be answered in the generation.
 )
 
 // NextStep returns the next step (rule 20). The Primary first asks whether the remaining peers are really there. If they
@@ -59,8 +59,8 @@ func (l *Lineage) NextStep(g *Cluster) Step {
 		return g.beforeBeginning(l.stage)
 	case Storing:
 		return g.whileStoring()
-	case Witnessing:
-		return g.whileWitnessing()
+	case Informing:
+		return g.whileInforming()
 	}
 	return Wait
 }
@@ -89,17 +89,17 @@ func (g *Cluster) whileStoring() Step {
 		return Withdraw
 	case !g.MayGoOn:
 		return Repeat
-	case g.NeedsWitnesses:
-		return AskWitnesses
+	case g.NeedsInformants:
+		return AskInformants
 	}
 	return Finish
 }
 
-func (g *Cluster) whileWitnessing() Step {
+func (g *Cluster) whileInforming() Step {
 	switch {
 	case g.HasSuccessor:
 		return Repeat // No record is going to allow writes in this generation.
-	case g.AwaitsWitnesses:
+	case g.AwaitsInformants:
 		return Wait
 	case !g.MayGoOn:
 		return Repeat

@@ -24,12 +24,12 @@ func TestNextStep(t *testing.T) {
 		{"a follower lags", Storing, func(f *g) { f.Stable = false }, Wait},
 		{"a generation that has begun is not cancelled", Storing, func(f *g) { f.AnyLacks = false }, Finish},
 		{"the last disk is lost", Storing, func(f *g) { f.OnGoodDisk, f.MayGoOn = false, false }, Withdraw},
-		{"quorum is lost", Storing, func(f *g) { f.MayGoOn, f.NeedsWitnesses = false, true }, Repeat},
-		{"a tie-breaker has to know", Storing, func(f *g) { f.NeedsWitnesses = true }, AskWitnesses},
-		{"a witness is silent", Witnessing, func(f *g) { f.AwaitsWitnesses = true }, Wait},
-		{"the witnesses that are left are no quorum", Witnessing, func(f *g) { f.MayGoOn = false }, Repeat},
-		{"a lost Primary has left the next generation in the record", Witnessing, func(f *g) { f.AwaitsWitnesses, f.HasSuccessor = true, true }, Repeat},
-		{"all are witnesses", Witnessing, func(*g) {}, Finish},
+		{"quorum is lost", Storing, func(f *g) { f.MayGoOn, f.NeedsInformants = false, true }, Repeat},
+		{"a tie-breaker has to know", Storing, func(f *g) { f.NeedsInformants = true }, AskInformants},
+		{"an informant is silent", Informing, func(f *g) { f.AwaitsInformants = true }, Wait},
+		{"the informants that are left are no quorum", Informing, func(f *g) { f.MayGoOn = false }, Repeat},
+		{"a lost Primary has left the next generation in the record", Informing, func(f *g) { f.AwaitsInformants, f.HasSuccessor = true, true }, Repeat},
+		{"all are informants", Informing, func(*g) {}, Finish},
 	} {
 		l, f := Lineage{stage: c.stage}, g{Leads: true, MayGoOn: true, AnyLacks: true, Stable: true, OnGoodDisk: true}
 		c.change(&f)

@@ -93,7 +93,7 @@ func TestClientWaitsForThePeersOfItsServer(t *testing.T) {
 }
 
 // A client is away for more generations than the meta data remember. It does not outdate the disks.
-func TestWitnessThatWasAwayForLong(t *testing.T) {
+func TestInformantThatWasAwayForLong(t *testing.T) {
 	play(t, 4, func(s *stage) {
 		s.use(nA, 0, 1)
 		s.cut(nD, nA, nB, nC)
@@ -107,8 +107,8 @@ func TestWitnessThatWasAwayForLong(t *testing.T) {
 	}, majority, clients(nD))
 }
 
-// primary --force overrules the witnesses.
-func TestForceOverrulesAWitness(t *testing.T) {
+// primary --force overrules the informants.
+func TestForceOverrulesAnInformant(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.primary(nA)
 		s.cut(nA, nB)
@@ -139,7 +139,7 @@ func TestRefusedWriteWaitsForAGeneration(t *testing.T) {
 	})
 }
 
-// A witness with a disk forgets when it is restarted, which only a record makes harmless. Without one, the
+// An informant with a disk forgets when it is restarted, which only a record makes harmless. Without one, the
 // sweep recognises the loss by its cause, and meets it only then.
 func TestForgottenVoteIsRecognised(t *testing.T) {
 	const plot = "3/fail over after a vote without a disk"
@@ -161,7 +161,7 @@ func TestForgottenVoteIsRecognised(t *testing.T) {
 		}
 	}
 	if met == 0 {
-		t.Error("no restart of the witness led to old data: if that is mended, delete faultForgottenVote")
+		t.Error("no restart of the informant led to old data: if that is mended, delete faultForgottenVote")
 	}
 }
 
@@ -184,9 +184,9 @@ func TestAckOfADiskThatIsLeftBehind(t *testing.T) {
 	}, clients(nC))
 }
 
-// A Primary begins a generation and is cut off. Another node writes with a detached node as its witness.
-// That witness must not give the first Primary quorum again.
-func TestWitnessKnowsASibling(t *testing.T) {
+// A Primary begins a generation and is cut off. Another node writes with a detached node as its informant.
+// That informant must not give the first Primary quorum again.
+func TestInformantKnowsASibling(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.primary(nA)
 		s.do(nC, detaching)
@@ -206,9 +206,9 @@ func TestWitnessKnowsASibling(t *testing.T) {
 	}, suspending, func(s *stage) { s.prepare = func() { s.withoutRecords() } })
 }
 
-// An administrator discards the newest data of a cluster without quorum, while a client that has witnessed them
+// An administrator discards the newest data of a cluster without quorum, while a client that remembers them
 // is away. When the client is back, the disks decide, and do not stay Outdated by its word.
-func TestWitnessOfDiscardedDataGivesWayToAllDisks(t *testing.T) {
+func TestInformantOfDiscardedDataGivesWayToAllDisks(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.cut(nB, nA, nC)
 		s.forNothing(func() { s.use(nA, 0, 1) })
@@ -223,7 +223,7 @@ func TestWitnessOfDiscardedDataGivesWayToAllDisks(t *testing.T) {
 	}, clients(nC))
 }
 
-// Without a record, a witness that has forgotten can also give a suspended Primary its quorum back.
+// Without a record, an informant that has forgotten can also give a suspended Primary its quorum back.
 func TestForgottenVoteForAReplacedPrimaryIsRecognised(t *testing.T) {
 	if l := LiveCluster(Options{Seed: 93222699, Skewed: true}); l.Fail != nil || l.Cover[faultForgottenVote.String()] != 1 {
 		t.Errorf("the life did not end with the known fault: %v", l.Fail)
@@ -261,7 +261,7 @@ func majorityWithoutRecord(s *stage) {
 }
 
 // restartsAfterWriteWithoutB has A answer a write by the vote of the tie-breaker C. Then all nodes are killed and
-// started again, so that no witness of that write is left. The link between A and B is cut before they start.
+// started again, so that no informant of that write is left. The link between A and B is cut before they start.
 func (s *stage) restartsAfterWriteWithoutB() {
 	s.primary(nA)
 	s.write(nA, 0, 1)

@@ -6,11 +6,11 @@ import (
 	"github.com/urbd/urbd/replication/internal/uuid9"
 )
 
-// Rule 26 says what a witness knows of a generation.
-func TestWitness(t *testing.T) {
+// Rule 26 says what an informant knows of a generation.
+func TestInformant(t *testing.T) {
 	const parent, unknown = 0x1000, 0x2000
 	newest, sibling := uuid9.Child(parent, 0, 1<<40), uuid9.Child(parent, 31, 2<<40)
-	w := Witness{Newest: (&uuid9.Said{Current: parent}).Then(newest)}
+	w := Informant{Newest: (&uuid9.Said{Current: parent}).Then(newest)}
 	for _, c := range []struct {
 		name                                         string
 		gen                                          uint64
@@ -27,19 +27,19 @@ func TestWitness(t *testing.T) {
 			t.Errorf("%s: %v, want %v", c.name, got, want)
 		}
 	}
-	if away := (Witness{Newest: &uuid9.Said{Current: newest, Bitmaps: [uuid9.Nodes]uint64{2: parent}}}); !away.IsSibling(sibling) {
-		t.Error("the witness overlooks a parent that is only the bitmap UUID toward an absent node")
+	if away := (Informant{Newest: &uuid9.Said{Current: newest, Bitmaps: [uuid9.Nodes]uint64{2: parent}}}); !away.IsSibling(sibling) {
+		t.Error("the informant overlooks a parent that is only the bitmap UUID toward an absent node")
 	}
 	if !w.ContinuesIn(w.Newest.Then(unknown)) {
-		t.Error("the witness does not accept a descendant")
+		t.Error("the informant does not accept a descendant")
 	}
 	w.Forget(parent)
 	if !w.IsSuperseded(parent) {
-		t.Error("the witness has forgotten more than it was told to")
+		t.Error("the informant has forgotten more than it was told to")
 	}
 	w.Forget(newest)
 	if w.IsSuperseded(parent) || !w.ContinuesIn(&uuid9.Said{Current: unknown}) {
-		t.Error("the witness still goes by a generation that was given up")
+		t.Error("the informant still goes by a generation that was given up")
 	}
 }
 
@@ -49,8 +49,8 @@ func TestChildIsNoSiblingByChance(t *testing.T) {
 	if !uuid9.IsChild(child, newest, 0) || !uuid9.IsChild(child, ancestor, 7) {
 		t.Fatal("the check value does not fit both generations")
 	}
-	w := Witness{Newest: (&uuid9.Said{Current: ancestor}).Then(newest)}
+	w := Informant{Newest: (&uuid9.Said{Current: ancestor}).Then(newest)}
 	if w.IsSibling(child) {
-		t.Error("the witness takes the child for a dead end")
+		t.Error("the informant takes the child for a dead end")
 	}
 }

@@ -7,36 +7,36 @@ import (
 
 // This file has what a node remembers of the generations that were in use, whether or not it has a disk.
 
-// Witness knows the newest settled generation (rule 26). A generation is settled when it is stable on all disks that
+// Informant knows the newest settled generation (rule 26). A generation is settled when it is stable on all disks that
 // follow the Primary which began it.
-type Witness struct {
+type Informant struct {
 	Newest *uuid9.Said // That generation with its ancestors, or nil if none is known.
 }
 
-// IsNewest reports whether gen is the newest settled generation that the witness knows.
-func (w *Witness) IsNewest(gen uint64) bool {
+// IsNewest reports whether gen is the newest settled generation that the informant knows.
+func (w *Informant) IsNewest(gen uint64) bool {
 	return w.Newest != nil && uuid.Same(w.Newest.Current, gen)
 }
 
 // IsSuperseded reports whether gen is an ancestor of that generation.
-func (w *Witness) IsSuperseded(gen uint64) bool {
+func (w *Informant) IsSuperseded(gen uint64) bool {
 	return w.Newest != nil && !uuid.Same(gen, 0) && w.Newest.Stems(gen)
 }
 
 // IsSibling reports whether gen was begun after an ancestor of the newest generation, and led nowhere: the
 // cluster has gone on from that ancestor in another generation. The check value of a generation can fit one of the
 // many ancestors by chance, so a child of the newest generation is never taken for its sibling.
-func (w *Witness) IsSibling(gen uint64) bool {
+func (w *Informant) IsSibling(gen uint64) bool {
 	return w.Newest != nil && !w.IsNewest(gen) && w.Newest.NamesParentOf(gen) && !w.Newest.IsParentOf(gen)
 }
 
-// ContinuesIn reports whether descent is the witness's newest generation, or goes on from it.
-func (w *Witness) ContinuesIn(descent *uuid9.Said) bool {
+// ContinuesIn reports whether descent is the informant's newest generation, or goes on from it.
+func (w *Informant) ContinuesIn(descent *uuid9.Said) bool {
 	return w.Newest == nil || w.IsNewest(descent.Current) || descent.Stems(w.Newest.Current)
 }
 
 // Forget drops a generation that an administrator or a policy has given up.
-func (w *Witness) Forget(gen uint64) {
+func (w *Informant) Forget(gen uint64) {
 	if w.IsNewest(gen) {
 		w.Newest = nil
 	}
