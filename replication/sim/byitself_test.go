@@ -175,12 +175,16 @@ func TestReplacedPrimaryDoesNotHoldUpTheOthers(t *testing.T) {
 }
 
 // The disk of one Primary lacks data, and the other Primary is a client. The operator has to end that migration.
-func TestLifeInWhichAResyncWaitsForADemotion(t *testing.T) {
-	l := LiveCluster(Options{Seed: 99058448, Skewed: true, Stalls: true, Lossy: true})
-	if l.Fail != nil {
-		t.Fatal(l.Fail)
-	}
-	if l.Cover["one of two Primaries is demoted for its resync"] == 0 {
-		t.Error("the life no longer gets into that situation")
-	}
+func TestResyncWaitsForADemotion(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.primary(nC)
+		s.do(nA, detaching)
+		s.write(nC, 0, 1)
+		s.Wait(60*Second, "the attach", s.vol(nA).Attach(s.Conf.Disk).OK)
+		s.Run(30 * Second)
+		s.expect(s.vol(nA).Disk() != state.UpToDate, "the disk has not waited")
+		s.secondary(nA)
+		s.are(state.UpToDate, nA, nB)
+	}, majority, twoPrimaries, clients(nC))
 }

@@ -22,15 +22,14 @@ type cacheScene struct {
 	addClient func(*Node) // addClient gives a server a new connection to the client.
 }
 
-// withEachClient plays a story beside one server in both dialects of a pair, and beside two servers in a cluster.
+// withEachClient plays a story beside one server in a pair, and beside two servers in a cluster. In DRBD 8.4's dialect
+// the nodes tell each other of no lost cache.
 func withEachClient(t *testing.T, story func(*cacheScene)) {
-	for _, level := range []uint32{101, 124} {
-		t.Run(fmt.Sprint("pair at level ", level), func(t *testing.T) {
-			for seed := uint64(1); seed <= 2; seed++ {
-				playBesideOneServer(t, seed, level, story)
-			}
-		})
-	}
+	t.Run("pair", func(t *testing.T) {
+		for seed := uint64(1); seed <= 2; seed++ {
+			playBesideOneServer(t, seed, story)
+		}
+	})
 	for name, set := range map[string]setup{"without quorum": func(*stage) {}, "with quorum": suspending} {
 		t.Run("cluster "+name, func(t *testing.T) {
 			play(t, 3, func(s *stage) {
@@ -49,10 +48,9 @@ func withVolatileCaches(c *PairConfig) {
 	c.Volatile, c.Meta.External, c.Res.OnNoData = true, true, replication.OnDSuspendIO
 }
 
-func playBesideOneServer(t *testing.T, seed uint64, level uint32, story func(*cacheScene)) {
+func playBesideOneServer(t *testing.T, seed uint64, story func(*cacheScene)) {
 	p := featurePair(seed, func(c *PairConfig) {
-		c.speak(124) // Two urbd nodes know each other at level 101 too.
-		c.Level = level
+		c.speak(124)
 		withVolatileCaches(c)
 	})
 	boot := func(n *Node) {

@@ -4,19 +4,21 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// inBothDialects plays a story on a small pair, in DRBD 8.4's dialect and in DRBD 9's.
+// inBothDialects plays a story on a small pair, in DRBD 8.4's dialect and in DRBD 9's. It plays the latter by urbd's
+// rules, and by those that hold beside a kernel.
 func inBothDialects(t *testing.T, set func(*PairConfig), story func(p *Pair)) {
-	for _, level := range []uint32{101, 124} {
-		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
+	for _, d := range []dialect{{Version: 101, Release: release.Current}, {Version: 124, Release: release.Current}, {Version: 124}} {
+		t.Run(fmt.Sprintf("level %d, release %d", d.Version, d.Release), func(t *testing.T) {
 			for seed := uint64(1); seed <= 3; seed++ {
 				p := featurePair(seed, func(c *PairConfig) {
-					c.Level = level
+					c.Level, c.Release = d.Version, d.Release
 					if set != nil {
 						set(c)
 					}
