@@ -128,7 +128,6 @@ func (x scrubbedResource) View() scrub.View {
 		if c.State == state.Connected {
 			v.Connected |= 1 << c.Peer
 			v.Able |= bit(c.AnswersLooks) << c.Peer
-			v.KnowSpans |= bit(c.AnswersLooks) << c.Peer
 			v.Primaries |= bit(c.Role == state.Primary) << c.Peer
 		}
 	}

@@ -41,7 +41,6 @@ type cluster struct {
 	rate      uint64
 	disks     [nodes]map[uint64]byte // By offset.
 	sums      [nodes]fakeSums
-	oldNodes  uint32 // They compare no spans.
 	lookers   uint32 // The nodes that have looked.
 	primaries uint32
 	up        uint32
@@ -155,7 +154,7 @@ func (m member) takeView() View {
 	if c.up&self == 0 {
 		peers = 0
 	}
-	return View{Home: c.homes[m.self], Self: m.self, Primaries: c.primaries & (peers | self), Connected: peers, Able: peers, KnowSpans: peers &^ c.oldNodes,
+	return View{Home: c.homes[m.self], Self: m.self, Primaries: c.primaries & (peers | self), Connected: peers, Able: peers,
 		Volumes: []Volume{{Bytes: c.bytes, Disks: 1<<nodes - 1, Good: peers | self, Stamp: uint64(m.self) + 1, Rate: c.rate, Sums: c.sums[m.self].Sums}}}
 }
 

@@ -207,7 +207,7 @@ func (s *learner) chance() (chance, <-chan struct{}) {
 	v, _ := view.volume(s.volume)
 	self := nodeSet(view.Self)
 	c := chance{self: view.Self, comparer: view.Self, good: v.Good, bytes: v.Bytes}
-	if primary, ok := view.onlyPrimary(); ok && view.KnowSpans&nodeSet(primary) != 0 {
+	if primary, ok := view.onlyPrimary(); ok && view.Able&nodeSet(primary) != 0 {
 		c.comparer = primary
 	}
 	last := k.known.Complete

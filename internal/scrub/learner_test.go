@@ -86,16 +86,15 @@ func TestNothingIsReadUnlessChecksumsAreLost(t *testing.T) {
 }
 
 func TestLostChecksumsAreLearntAgain(t *testing.T) {
-	for name, k := range map[string]struct{ primaries, oldNodes, lookers uint32 }{
-		"the Primary compares":    {1, 0, 1},
-		"on the Primary itself":   {2, 0, 2},
-		"without a Primary":       {0, 0, 2},
-		"beside two Primaries":    {5, 0, 2},
-		"beside an older Primary": {1, 1, 2},
+	for name, k := range map[string]struct{ primaries, lookers uint32 }{
+		"the Primary compares":  {1, 1},
+		"on the Primary itself": {2, 2},
+		"without a Primary":     {0, 2},
+		"beside two Primaries":  {5, 2},
 	} {
 		inCluster(t, 3*region+mib, 2*mib, func(t *testing.T, c *cluster) {
 			c.change(func() {
-				c.primaries, c.oldNodes = k.primaries, k.oldNodes
+				c.primaries = k.primaries
 				for _, disk := range c.disks {
 					disk[region], disk[3*region+block] = 7, 7
 				}

@@ -33,7 +33,6 @@ type View struct {
 	Primaries uint32
 	Connected uint32   // The peers that are connected.
 	Able      uint32   // Those of them that know scrubs.
-	KnowSpans uint32   // Those of them that compare a span when they are asked.
 	Volumes   []Volume // In the order of their numbers.
 }
 
