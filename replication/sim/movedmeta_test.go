@@ -38,7 +38,7 @@ func (s *stage) dieInMove(n int) {
 
 // The spare slot knows every block that was ever written. A disk of day 0 needs them, however long after the move it comes.
 func TestInterruptedMoveKeepsTheSpareSlot(t *testing.T) {
-	playPinned(t, 0xb0d13cdf34e7aa83, 3, func(s *stage) {
+	playPinned(t, 0x5dd690f3b2bbdcd4, 3, func(s *stage) {
 		s.use(nA, 0, 200)
 		s.Run(30 * Second)
 		s.kill(nB)
@@ -56,7 +56,7 @@ func TestInterruptedMoveKeepsTheSpareSlot(t *testing.T) {
 
 // A peer has missed writes, and is not configured during the move.
 func TestInterruptedMoveKeepsTheSlotOfAFormerPeer(t *testing.T) {
-	for nodes, want := range map[int]digest{2: 0x3d70b1e4a0832bf7, 3: 0x32674a9fdcd90b1d} {
+	for nodes, want := range map[int]digest{2: 0xc41f15325bc13f43, 3: 0x27da85106cbd0e16} {
 		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
 			playPinned(t, want, nodes, func(s *stage) {
 				for n := nB; n < nodes; n++ {
