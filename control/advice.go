@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/prose"
 )
 
 // This file adds the cause and the next step to refusals. DRBD's code and its words stay as they are,
@@ -152,7 +153,7 @@ func (q *request) adviseOnConnectionInUse() string {
 }
 
 // missingPeers returns a line for the peers that are not connected, and one for those that lack a disk which they
-// should have. The core knows its peers only by their node-ids, so the lines have both the id and the name.
+// should have.
 func (r *Resource) missingPeers() (lines []string) {
 	lacksDisk := func(p PeerDevice) bool {
 		return p.Info.DiskState == genl.Diskless && p.Conf.Bitmap && !p.Info.PeerIntentionalDiskless
@@ -160,7 +161,7 @@ func (r *Resource) missingPeers() (lines []string) {
 	var away, detached []string
 	for i := range r.Connections {
 		c := &r.Connections[i]
-		name := fmt.Sprintf("%s (node-id %d)", c.peerName(), c.PeerNodeID)
+		name := c.peerName()
 		if c.Info.State != genl.Connected {
 			away = append(away, name)
 		} else if slices.ContainsFunc(c.PeerDevices, lacksDisk) {
@@ -186,12 +187,7 @@ func (r *Resource) primaryPeer() *Connection {
 	return nil
 }
 
-func (c *Connection) peerName() string {
-	if c.Net.Name == "" {
-		return fmt.Sprintf("node %d", c.PeerNodeID)
-	}
-	return c.Net.Name
-}
+func (c *Connection) peerName() string { return prose.Node(c.Net.Name, c.PeerNodeID) }
 
 // lacksData reports whether the peer has a volume without an UpToDate disk.
 func (c *Connection) lacksData() bool {

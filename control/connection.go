@@ -138,7 +138,7 @@ func (q *request) newPath() Result {
 		for i := range other.Connections {
 			c := &other.Connections[i]
 			if c.path(p) != nil {
-				return Fail(genl.ErrLocalAndPeerAddr, "resource %s has this path to peer node id %d", other.Name, c.PeerNodeID)
+				return Fail(genl.ErrLocalAndPeerAddr, "resource %s has this path to %s", other.Name, c.peerName())
 			}
 			if other.Name != q.res.Name && c.from(p.MyAddr) {
 				return Fail(genl.ErrLocalAddr, "resource %s listens at %v", other.Name, p.MyAddr)

@@ -15,7 +15,7 @@ import (
 // forgetPeer removes the node from every attached disk. Mirrors drbd_adm_forget_peer.
 func (c *Core) forgetPeer(cmd *Command) {
 	if cmd.Peer == c.cfg.NodeID || cmd.Peer > MaxPeers || c.connOf(cmd.Peer) != nil {
-		c.reply(cmd.ID, state.SSUnknownError, fmt.Sprintf("node %d is no former peer", cmd.Peer))
+		c.reply(cmd.ID, state.SSUnknownError, c.nameOf(cmd.Peer)+" is no former peer")
 		return
 	}
 	waits, code, text := 0, state.SSSuccess, ""

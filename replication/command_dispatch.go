@@ -119,7 +119,7 @@ func (c *Core) onVolumeCommand(cmd *Command) {
 func (c *Core) onPeerCommand(d *Device, cmd *Command) {
 	n := c.connOf(cmd.Peer)
 	if n == nil {
-		c.reply(cmd.ID, state.SSUnknownError, fmt.Sprintf("no connection to node %d", cmd.Peer))
+		c.reply(cmd.ID, state.SSUnknownError, "no connection to "+c.nameOf(cmd.Peer))
 		return
 	}
 	p := d.peers[n.idx]
@@ -149,7 +149,7 @@ func (c *Core) onPeerCommand(d *Device, cmd *Command) {
 func (c *Core) netOpts(cmd *Command) {
 	n := c.connOf(cmd.Peer)
 	if n == nil {
-		c.reply(cmd.ID, state.SSUnknownError, fmt.Sprintf("no connection to node %d", cmd.Peer))
+		c.reply(cmd.ID, state.SSUnknownError, "no connection to "+c.nameOf(cmd.Peer))
 		return
 	}
 	isTentative := n.net.Tentative // That is a flag of connect, and not an option.
@@ -169,7 +169,7 @@ func (c *Core) connect(cmd *Command) {
 	n := c.connOf(cmd.Peer)
 	switch {
 	case n == nil:
-		c.reply(cmd.ID, state.SSUnknownError, fmt.Sprintf("no connection to node %d", cmd.Peer))
+		c.reply(cmd.ID, state.SSUnknownError, "no connection to "+c.nameOf(cmd.Peer))
 		return
 	case n.state != state.StandAlone:
 		c.reply(cmd.ID, state.SSNothingToDo, "")

@@ -1,8 +1,6 @@
 package replication
 
 import (
-	"fmt"
-
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/internal/transfer"
 	"github.com/urbd/urbd/replication/internal/twopc"
@@ -16,7 +14,7 @@ import (
 func (c *Core) disconnect(cmd *Command) {
 	n := c.connOf(cmd.Peer)
 	if n == nil {
-		c.reply(cmd.ID, state.SSUnknownError, fmt.Sprintf("no connection to node %d", cmd.Peer))
+		c.reply(cmd.ID, state.SSUnknownError, "no connection to "+c.nameOf(cmd.Peer))
 		return
 	}
 	n.refused = false // The administrator wants us to go on without the peer, whatever data it has.

@@ -115,7 +115,7 @@ func (d *Device) busy() bool {
 func (c *Core) newPeer(cmd *Command) {
 	switch {
 	case c.connOf(cmd.Peer) != nil:
-		c.reply(cmd.ID, state.SSUnknownError, fmt.Sprintf("there is a connection to node %d", cmd.Peer))
+		c.reply(cmd.ID, state.SSUnknownError, "there is a connection to "+c.nameOf(cmd.Peer))
 		return
 	case cmd.Peer == c.cfg.NodeID || cmd.Peer > MaxPeers:
 		c.reply(cmd.ID, state.SSUnknownError, fmt.Sprintf("node-id %d", cmd.Peer))

@@ -175,7 +175,7 @@ func (d *Device) misfitReason() string {
 	}
 	for _, p := range d.peerDevices() {
 		if p != nil && p.slot < 0 && !p.conf.Client {
-			return fmt.Sprintf("Not enough free bitmap slots: none is left for node %d", p.conn.peer)
+			return fmt.Sprintf("Not enough free bitmap slots: none is left for %s", p.conn.name())
 		}
 	}
 	return ""
@@ -201,9 +201,9 @@ func (d *Device) splitBrainReason() string {
 	if out.Action == uuid.BecomeTarget && (!out.OverChanges || out.Solved != uuid.SolvedNot) {
 		return ""
 	}
-	return fmt.Sprintf("The disk has data that node %d lacks, whose data are in use here (split brain). The disk was left as it is. "+
+	return fmt.Sprintf("The disk has data that %s lacks, whose data are in use here (split brain). The disk was left as it is. "+
 		"To give up what only it has, make this node Secondary, disconnect, attach, and connect with --discard-my-data",
-		p.conn.peer)
+		p.conn.name())
 }
 
 // predictHandshake returns the outcome that the handshake would have if we went on attaching the disk.

@@ -108,7 +108,8 @@ type NetConf struct {
 	Tentative     bool // dry run
 	NoRemoteRead  bool // allow-remote-read no
 	UseRLE        bool
-	Witness       bool // The peer may only vote; see connection_witness.go.
+	Witness       bool   // The peer may only vote; see connection_witness.go.
+	PeerName      string // It is only for texts, and may be empty.
 }
 
 // DefaultNetConf has DRBD's defaults.

@@ -225,8 +225,8 @@ func (c *Core) explainPairRule() string {
 		configured |= d.configuredNodes()
 	}
 	if others := away &^ configured; others != 0 {
-		return fmt.Sprintf("The node-ids %v are not configured here, and may have gone on without this node. Connect them to the cluster. "+
-			"If they are gone for good, remove them on all nodes, and run 'forget-peer' for them.", listOf(others))
+		return fmt.Sprintf("The configuration here lacks %s, which may have gone on without this node. Connect those nodes to the cluster. "+
+			"If they are gone for good, remove them on all nodes, and run 'forget-peer' for them.", c.namesOf(others))
 	}
-	return fmt.Sprintf("This node cannot know whether the disks of the node-ids %v have been written without it.", listOf(away))
+	return fmt.Sprintf("This node cannot know whether a disk of %s has been written without it.", c.namesOf(away))
 }

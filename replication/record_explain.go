@@ -13,7 +13,7 @@ import (
 // This file explains the record to an administrator. No rule depends on it.
 
 // whyNoRecord says why a volume has no record although it has the option quorum, or three nodes and the default
-// quorum. It returns "" for any other volume. It names one node at most, because netlink limits it to 128 bytes.
+// quorum. It returns "" for any other volume. It names one node at most, because netlink cuts it at 128 bytes.
 func (d *Device) whyNoRecord() string {
 	if d.promise() != PromiseDRBD && (d.recorded() || !d.expectsRecord()) {
 		return ""
@@ -25,13 +25,13 @@ func (d *Device) whyNoRecord() string {
 	case bits.OnesCount64(uint64(d.c.cluster.knownPrimaries)) > 1:
 		return "two nodes are Primary"
 	case h.Unstored != 0:
-		return fmt.Sprintf("node-id %d cannot store its vote in /var/lib/urbd", listOf(h.Unstored)[0])
+		return fmt.Sprintf("%s cannot store its vote", d.c.nameOfFirst(h.Unstored))
 	case h.Unfit != 0:
-		return fmt.Sprintf("node-id %d lacks quorum majority or protocol C, or has a peer that keeps no record", listOf(h.Unfit)[0])
+		return fmt.Sprintf("%s lacks quorum majority or protocol C, or has a peer that keeps no record", d.c.nameOfFirst(h.Unfit))
 	case h.Unlike != 0:
-		return fmt.Sprintf("node-id %d has other nodes in its configuration", listOf(h.Unlike)[0])
+		return fmt.Sprintf("%s counts other nodes than this one does", d.c.nameOfFirst(h.Unlike))
 	case h.Absent != 0:
-		return fmt.Sprintf("a first record needs all nodes, and node-id %d is not connected", listOf(h.Absent)[0])
+		return fmt.Sprintf("a first record needs all nodes, and %s is not connected", d.c.nameOfFirst(h.Absent))
 	}
 	return "a first record needs all nodes connected to each other, and either a Primary or equal UpToDate disks"
 }
@@ -69,12 +69,12 @@ func (c *Core) explainRefusal(rv state.RV) string {
 }
 
 func (d *Device) explainRefusal(rv state.RV) string {
-	primary := d.ledger.rules.Newest().Primary
+	primary := d.c.nameOf(uint8(d.ledger.rules.Newest().Primary))
 	switch v := d.recordVerdict(); {
 	case v.replaced && d.isLeftBehind():
-		return fmt.Sprintf("The other Primary, with node-id %d, has gone on without this one. Run 'secondary --force' here.", primary)
+		return fmt.Sprintf("The other Primary, %s, has gone on without this one. Run 'secondary --force' here.", primary)
 	case v.replaced:
-		return fmt.Sprintf("The node with node-id %d has been promoted since this one was Primary. Run 'secondary --force' here.", primary)
+		return fmt.Sprintf("Since this node was Primary, %s has been promoted. Run 'secondary --force' here.", primary)
 	case !v.breaksTie:
 		return d.explainOldDisks()
 	case v.minority:
@@ -88,9 +88,9 @@ func (d *Device) explainRefusal(rv state.RV) string {
 // explainOldDisks explains a refusal for want of a disk that is known to have every answered write.
 func (d *Device) explainOldDisks() string {
 	switch away := d.disksOutOfReach(); {
-	case len(away) > 0:
-		return fmt.Sprintf("No disk in reach has all writes to volume %d. Connect a disk that has them; the disks of the node-ids %v are not in reach. "+
-			"'primary --force' would lose every write since the disks in reach were left out.", d.vol, away)
+	case away != 0:
+		return fmt.Sprintf("No disk in reach has all writes to volume %d. Connect a disk that has them; no disk of %s is in reach. "+
+			"'primary --force' would lose every write since the disks in reach were left out.", d.vol, d.c.namesOf(away))
 	case d.knowsOfUnconfiguredDisk():
 		return fmt.Sprintf("No disk in reach has all writes to volume %d. The disk that has them is on a node that is not configured here. "+
 			"Add that node again. 'primary --force' would lose every write since this disk was left out.", d.vol)
@@ -109,25 +109,25 @@ func (d *Device) explainOldDisks() string {
 func (d *Device) explainMinority() string {
 	rules := &d.ledger.rules
 	voters := rules.Newest().Voters
-	needs := fmt.Sprintf("Volume %d needs the votes of most of the node-ids %v", d.vol, listOf(voters))
-	has := fmt.Sprintf("%s, and has those of %v.", needs, listOf(rules.Present(d.memberSet())))
+	needs := fmt.Sprintf("Volume %d needs most of the votes of %s", d.vol, d.c.namesOf(voters))
+	has := fmt.Sprintf("%s, and has only those of %s.", needs, d.c.namesOf(rules.Present(d.memberSet())))
 	switch {
 	case rules.DoubtsVote():
 		return fmt.Sprintf("This node's vote for volume %d is older than its disk, as if /var/lib/urbd had been restored. Another node may be Primary. "+
 			"Connect the other nodes. 'primary --force' would lose whatever they have written without this node.", d.vol)
 	case d.unstoredVotes() != 0:
-		return fmt.Sprintf("%s, but the node-ids %v cannot store their votes. Make /var/lib/urbd writable there; their logs have the error.",
-			needs, listOf(d.unstoredVotes()))
+		return fmt.Sprintf("%s, but these nodes cannot store their votes: %s. Make %s writable; the log there has the error.",
+			needs, d.c.namesOf(d.unstoredVotes()), d.c.voteFolders(d.unstoredVotes()))
 	case d.hasLostTooManyVotes():
-		return fmt.Sprintf("%s The node-ids %v have lost their votes, so nobody knows which disk was written last. Connect all nodes, attach the disks "+
-			"that they have had, and run 'primary --force' on the node with the newest disk; that is node-id %d at present. "+
-			"It loses the writes that are only on a disk which is away or was replaced.", has, listOf(d.lostVotes()), d.nodeWithNewestDisk())
+		return fmt.Sprintf("%s These nodes have lost their votes: %s. So nobody knows which disk was written last. Connect all nodes, attach the disks "+
+			"that they have had, and run 'primary --force' on the node with the newest disk; that is %s at present. "+
+			"It loses the writes that are only on a disk which is away or was replaced.", has, d.c.namesOf(d.lostVotes()), d.c.nameOf(d.nodeWithNewestDisk()))
 	case !rules.CouldCount(d.configuredNodes(), d.memberSet()):
-		return fmt.Sprintf("%s The node-ids %v are not configured here. Add them again. If they are gone for good, run 'forget-peer' for them, "+
-			"which gives up whatever they have written without this node.", has, listOf(voters&^d.configuredNodes()))
+		return fmt.Sprintf("%s The configuration here lacks %s. Add those nodes again. If they are gone for good, run 'forget-peer' for them, "+
+			"which gives up whatever they have written without this node.", has, d.c.namesOf(voters&^d.configuredNodes()))
 	case d.lostVotes() != 0:
-		return fmt.Sprintf("%s The node-ids %v are in reach, but have lost their votes. Connect all nodes, and attach their disks. "+
-			"'primary --force' would lose whatever the others have written without this node.", has, listOf(d.lostVotes()))
+		return fmt.Sprintf("%s These nodes are in reach, but have lost their votes: %s. Connect all nodes, and attach their disks. "+
+			"'primary --force' would lose whatever the others have written without this node.", has, d.c.namesOf(d.lostVotes()))
 	}
 	return has + " Connect the others. 'primary --force' would lose whatever they have written without this node."
 }
@@ -144,7 +144,7 @@ func (c *Core) explainLackOfRoom() string {
 			primaries |= d.ledger.rules.Newest().Primaries()
 		}
 	}
-	return fmt.Sprintf("The node-ids %v are Primary, and a record names two at most. Demote one of them.", listOf(primaries)) + forcing
+	return fmt.Sprintf("The Primaries are %s, and a record names two at most. Demote one of them.", c.namesOf(primaries)) + forcing
 }
 
 // nodeWithNewestDisk returns the node-id of the connected whole disk that has the latest generation and the best state.
@@ -167,7 +167,7 @@ func (d *Device) nodeWithNewestDisk() uint8 {
 
 // disksOutOfReach returns the nodes that are meant to have a disk, but are not connected or have none attached.
 // This node may be among them.
-func (d *Device) disksOutOfReach() []int {
+func (d *Device) disksOutOfReach() nodes.Set {
 	var set nodes.Set
 	if !d.client && !d.attached() {
 		set = d.c.self()
@@ -177,14 +177,5 @@ func (d *Device) disksOutOfReach() []int {
 			set |= p.conn.node()
 		}
 	}
-	return listOf(set | nodes.Of(d.unconfigured()...))
-}
-
-func listOf(set nodes.Set) (ids []int) {
-	for node := range MaxPeers + 1 {
-		if set.Has(node) {
-			ids = append(ids, node)
-		}
-	}
-	return ids
+	return set | nodes.Of(d.unconfigured()...)
 }

@@ -62,7 +62,7 @@ func (d *Device) reviewOwnDisk() {
 		d.c.out.Trace = append(d.c.out.Trace, Transition{Kind: StSetBack, Vol: int(d.vol), Conn: -1,
 			Why: "this node has seen later writes on the disk, so it was restored from an image. The next resync copies all blocks"})
 		d.markAllBlocks(func(p *PeerDevice) bool { return !p.established() }, func(bool) {})
-	case len(d.disksOutOfReach()) > 0:
+	case d.disksOutOfReach() != 0:
 		return
 	}
 	d.seen.ownDisk = ownDiskRolledBack
@@ -76,6 +76,6 @@ func (c *Core) explainDoubtedDisk(rv state.RV) string {
 	if at < 0 || rv != state.SSNoQuorum && rv != state.SSNoUpToDateDisk {
 		return ""
 	}
-	return fmt.Sprintf("The disk of volume %d was set back to an older image. Connect the disks of the node-ids %v, which may have later writes. "+
-		"'primary --force' would go on without those writes.", c.vols[at].vol, c.vols[at].disksOutOfReach())
+	return fmt.Sprintf("The disk of volume %d was set back to an older image. Connect the disks of %s, which may have later writes. "+
+		"'primary --force' would go on without those writes.", c.vols[at].vol, c.namesOf(c.vols[at].disksOutOfReach()))
 }

@@ -227,7 +227,7 @@ func (d *Device) hasLeftGenerationOf(seen sighting) bool {
 }
 
 func (d *Device) traceSetBack(teller *PeerDevice, keepsState bool) {
-	why := fmt.Sprintf("the comparison with node %d shows that this disk has had later writes, so it was restored from an image or has lost what it had flushed. ", teller.conn.peer)
+	why := fmt.Sprintf("the comparison with %s shows that this disk has had later writes, so it was restored from an image or has lost what it had flushed. ", teller.conn.name())
 	if keepsState {
 		why += "The next resync copies all blocks. If the disk has been used or synchronised since it was set back, run verify"
 	} else {

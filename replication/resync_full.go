@@ -2,7 +2,6 @@ package replication
 
 import (
 	"cmp"
-	"fmt"
 
 	"github.com/urbd/urbd/replication/internal/kernelpeer"
 	"github.com/urbd/urbd/replication/internal/nodes"
@@ -157,7 +156,7 @@ func (d *Device) invalidate(cmd *Command) {
 	if n := c.connOf(cmd.Peer); cmd.FromPeer && c.isCluster() && n != nil {
 		p = d.peers[n.idx]
 	} else if cmd.FromPeer && c.isCluster() {
-		c.reply(cmd.ID, state.SSUnknownError, fmt.Sprintf("no connection to node %d", cmd.Peer))
+		c.reply(cmd.ID, state.SSUnknownError, "no connection to "+c.nameOf(cmd.Peer))
 		return
 	}
 	if p == nil {

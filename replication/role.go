@@ -278,7 +278,7 @@ func (c *Core) fenceForPromotion(m *promotion, rv state.RV) bool {
 			n.fenceThen = append(n.fenceThen, func(ok bool) {
 				m.fenced |= n.node()
 				if !ok {
-					c.reply(m.cmd.ID, rv, fmt.Sprintf("The fence-peer handler has not fenced the node with node-id %d.", n.peer))
+					c.reply(m.cmd.ID, rv, fmt.Sprintf("The fence-peer handler has not fenced %s.", n.name()))
 					return
 				}
 				c.tryPromotion(m)

@@ -316,12 +316,12 @@ func (d *Device) resizeOutcome(cmd *Command) (state.RV, string) {
 			continue
 		}
 		if p.disk < state.Inconsistent {
-			return state.SSSuccess, fmt.Sprintf("the volume stays at %d sectors until node %d has a disk", d.size, p.conn.peer)
+			return state.SSSuccess, fmt.Sprintf("the volume stays at %d sectors until %s has a disk", d.size, p.conn.name())
 		}
 		if p.peerSize == 0 || p.peerSize > d.size {
 			continue
 		}
-		text := fmt.Sprintf("the volume stays at %d sectors: that is what node %d offers", d.size, p.conn.peer)
+		text := fmt.Sprintf("the volume stays at %d sectors: that is what %s offers", d.size, p.conn.name())
 		if p.conn.role != state.Primary {
 			return state.SSSuccess, text
 		}

@@ -73,7 +73,7 @@ func (d *Device) mayPropose() (state.RV, string) {
 	}
 	for _, p := range d.peerDevices() {
 		if p != nil && p.disk == state.UpToDate && d.disk != state.UpToDate && !p.hasShrunkTo(d.sizing.own.cmd.Size) {
-			return state.SSNoUpToDateDisk, fmt.Sprintf("this disk can't be the source of new space: resize on node %d", p.conn.peer)
+			return state.SSNoUpToDateDisk, fmt.Sprintf("this disk can't be the source of new space: resize on %s", p.conn.name())
 		}
 	}
 	return state.SSSuccess, ""
@@ -140,7 +140,7 @@ func (d *Device) sizeFromVotes(cmd *Command, votes *twopc.Message) (unit.Sector,
 	case size < d.size && (d.c.inUse() || votes.Primaries != 0):
 		return d.size, state.SSDeviceInUse, stays + ": a Primary's volume does not shrink"
 	case size > d.size && some && !cmd.Force:
-		return d.size, state.SSSuccess, fmt.Sprintf("%s until node %d is connected and has a disk", stays, absent)
+		return d.size, state.SSSuccess, fmt.Sprintf("%s until %s is connected and has a disk", stays, d.c.nameOf(uint8(absent)))
 	case size > d.size && d.missesSourceOfNewSpace(cmd.dds()):
 		return d.size, state.SSSuccess, stays + " until the nodes with disks are connected to each other"
 	case size == d.size && size < want:
@@ -284,7 +284,7 @@ func (d *Device) commitSize(o *twopc.Out) {
 	if size == 0 || size > anyRoom || size < d.size && d.c.inUse() || disk && (size > d.maxSize || d.store.IsMoving()) {
 		for _, p := range d.peerDevices() {
 			if p != nil && p.conn.usable() {
-				p.conn.fail(state.ProtocolError, state.CauseProtocolError, fmt.Sprintf("volume %d can't follow node %d from %d to %d sectors", d.vol, o.Initiator, d.size, size))
+				p.conn.fail(state.ProtocolError, state.CauseProtocolError, fmt.Sprintf("volume %d can't follow %s from %d to %d sectors", d.vol, d.c.nameOf(uint8(o.Initiator)), d.size, size))
 			}
 		}
 		return

@@ -88,7 +88,7 @@ func TestFailures(t *testing.T) {
 		{"attach 7 /dev/a /dev/a internal", 10, "7: Failure: (127) Device minor not allocated\nadditional info from kernel:\nunknown minor\n"},
 		{"new-path some-resource 1 ipv4:1.2.3.4:7789 ipv4:5.6.7.8:7790", 10,
 			"some-resource: Failure: (173) Combination of local address(port) and remote address(port) already in use\n\n" +
-				"additional info from kernel:\nresource some-resource has this path to peer node id 1\n"},
+				"additional info from kernel:\nresource some-resource has this path to some-peer\n"},
 		{"del-peer some-resource 9", 10, "some-resource: Failure: (162) Invalid configuration request\nadditional info from kernel:\nunknown connection\n"},
 		{"down nothing", 0, ""},
 		{"role nothing", 10, "nothing: No such resource\n"},

@@ -130,7 +130,7 @@ func (r *resource) whatIOWaitsFor(v *volume) string {
 	}
 	for _, c := range s.Conns {
 		if c.State >= state.Connected && c.APInFlight > 0 {
-			why = append(why, fmt.Sprintf("the peer with node-id %d does not answer (disconnect)", c.Peer))
+			why = append(why, r.peerName(uint32(c.Peer))+" does not answer (disconnect)")
 		}
 	}
 	for _, d := range s.Devices {

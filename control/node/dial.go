@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"fmt"
 	"net/netip"
 	"os"
 	"slices"
@@ -131,7 +130,7 @@ func (r *resource) dialOnce(ctx context.Context, peer uint8) (s *engine.Streams,
 	r.dialings[peer] = d
 	r.mu.Unlock()
 	if len(d.plan.paths) == 0 {
-		return nil, false, &engine.Refused{Cause: state.CauseConfiguration, Why: fmt.Sprintf("connection to node %d: no path", peer)}
+		return nil, false, &engine.Refused{Cause: state.CauseConfiguration, Why: "the connection to " + r.peerName(uint32(peer)) + " has no path"}
 	}
 
 	var took route.Path

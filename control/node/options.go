@@ -36,6 +36,7 @@ func quorumOf(v int32) int {
 
 func netConf(c *control.NetConf) *replication.NetConf {
 	return &replication.NetConf{
+		PeerName:  c.Name,
 		Protocol:  replication.Protocol(c.WireProtocol),
 		AfterSB0P: c.AfterSB0P, AfterSB1P: c.AfterSB1P, AfterSB2P: c.AfterSB2P,
 		RRConflict: c.RRConflict, AlwaysASBP: c.AlwaysASBP, TwoPrimaries: c.TwoPrimaries,

@@ -59,7 +59,7 @@ func (n *Node) Ready() error {
 			waited := lacks != "" && slices.Contains(s.awaited, peer)
 			if waited {
 				awaited = append(awaited, peer)
-				waits = append(waits, fmt.Errorf("resource %s: the peer with node-id %d was connected, and %s", r.name(), id, lacks))
+				waits = append(waits, fmt.Errorf("resource %s: %s was connected, and %s", r.name(), r.peerName(uint32(id)), lacks))
 			}
 			if waited || connected {
 				up = append(up, peer)

@@ -117,11 +117,7 @@ func (r *resource) restoreView(s *replication.Status) unfinished.View {
 	view := unfinished.View{Name: r.name(), IsPrimary: s.Role == state.Primary, Stamps: r.diskStamps()}
 	for i := range s.Conns {
 		if c := &s.Conns[i]; c.State == state.Connected {
-			p := unfinished.Peer{Node: c.Peer, Name: fmt.Sprint("node ", c.Peer), Vouches: vouches(s, c)}
-			if name := r.peerNames[c.Peer%maxNodes].Load(); name != nil {
-				p.Name = *name
-			}
-			view.Peers = append(view.Peers, p)
+			view.Peers = append(view.Peers, unfinished.Peer{Node: c.Peer, Name: r.peerName(uint32(c.Peer)), Vouches: vouches(s, c)})
 		}
 	}
 	return view

@@ -134,9 +134,9 @@ func (r *resource) checkNoPeerRefuses() error {
 		}
 		for _, st := range s.Conns {
 			if uint32(st.Peer) == c.peer && st.State == state.StandAlone {
-				return fmt.Errorf("the peer with node-id %d went on without us, or refuses us (StandAlone), so going on here may be split brain. "+
+				return fmt.Errorf("%s went on without us, or refuses us (StandAlone), so going on here may be split brain. "+
 					"To keep the peer's data: stop what uses the device, secondary --force, connect. "+
-					"To go on with ours: disconnect, here; later connect --discard-my-data on the peer", c.peer)
+					"To go on with ours: disconnect, here; later connect --discard-my-data on the peer", r.peerName(c.peer))
 			}
 		}
 	}

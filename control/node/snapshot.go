@@ -114,7 +114,7 @@ func deviceStatistics(st *replication.DeviceStatus) genl.DeviceStatistics {
 	out := genl.DeviceStatistics{Size: uint64(st.Size), Read: st.Read, Write: st.Written, ALWrites: st.ALWrites,
 		BMWrites: st.BMWrites, UpperPending: uint32(st.UpperPend), LowerPending: uint32(st.LowerPend), LowerBlocked: st.LowerHangs,
 		ALSuspended: st.ALSuspended, ExposedDataUUID: st.ExposedUUID, CurrentUUID: st.CurrentUUID, DiskFlags: st.Flags,
-		Promise: st.Promise.String(), NoRecord: st.NoRecord}
+		Promise: st.Promise.String(), NoRecord: cutTo(st.NoRecord, 127)}
 	out.HistoryUUIDs[0], out.HistoryUUIDs[1] = st.History[0], st.History[1]
 	return out
 }
@@ -152,8 +152,9 @@ func (r *resource) connSnapshot(c *connection, s *replication.Status) control.Co
 
 // fitNetlink makes a text valid UTF-8, and short enough for its netlink attribute. Otherwise the reader
 // would refuse the whole message.
-func fitNetlink(text string) string {
-	const most = 511
+func fitNetlink(text string) string { return cutTo(text, 511) }
+
+func cutTo(text string, most int) string {
 	return strings.ToValidUTF8(text[:min(len(text), most)], "?")
 }
 

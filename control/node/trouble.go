@@ -1,8 +1,6 @@
 package node
 
 import (
-	"cmp"
-	"fmt"
 	"strings"
 	"time"
 
@@ -80,7 +78,7 @@ func (r *resource) logDamagedPacket(peer, breaks uint32) {
 		mark = logbook.Finding
 	}
 	r.log.Warn().EmbedObject(mark.Then(health.AdviceOnDamagedPackets)).EmbedObject(who).
-		Msgf("packets from %s arrive damaged. None was written, and each has broken the connection", cmp.Or(who.name, fmt.Sprint("node ", peer)))
+		Msgf("packets from %s arrive damaged. None was written, and each has broken the connection", r.peerName(peer))
 }
 
 // note records one change of the connection's state.

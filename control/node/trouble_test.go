@@ -162,7 +162,7 @@ func TestDamagedPacketsAreToldToHealth(t *testing.T) {
 	for _, weight := range []string{"note", "note", "finding"} {
 		said.Reset()
 		r.noteConnection(replication.Transition{From: uint8(state.Connected), To: uint8(state.ProtocolError), Cause: state.CauseDamagedPacket})
-		if !strings.Contains(said.String(), "packets from node 1 arrive damaged") || !strings.Contains(said.String(), `"weight":"`+weight) {
+		if !strings.Contains(said.String(), "packets from node-id 1 arrive damaged") || !strings.Contains(said.String(), `"weight":"`+weight) {
 			t.Errorf("a %s is due, and the log has %s", weight, &said)
 		}
 	}

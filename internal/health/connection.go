@@ -138,8 +138,7 @@ func (j *judge) remedy(c *control.Connection) remedy {
 	tracksWrites := j.allVolumes((*volume).good) && !slices.ContainsFunc(c.PeerDevices, func(p control.PeerDevice) bool { return !p.Conf.Bitmap })
 	bothWerePrimary := c.Facts.Cause == state.CauseTwoPrimaries
 	switch isAboutRoles := bothWerePrimary || c.Facts.Cause == state.CausePrimaryIsTarget; {
-	case c.Net.Witness != "" && !isStandAlone(c) && c.Facts.Cause != state.CauseWitnessRefuses && c.Facts.Cause != state.CauseWitnessSilent:
-		return remedy{do: "Check that the witness runs, and that it can be reached. If it is lost, start another one, and give that to 'urbdadm apply' with --witness."}
+	case c.Net.Witness != "":
 	case isAboutRoles && !isPrimary:
 		return remedy{do: "This node is not Primary any more, so the nodes can connect.", commands: adjustBoth}
 	case bothWerePrimary && tracksWrites && !hasWritten:
@@ -147,7 +146,7 @@ func (j *judge) remedy(c *control.Connection) remedy {
 	case bothWerePrimary:
 		return remedy{do: "Both nodes were Primary. See whether PEER can give way, and connect again.", commands: slices.Concat(askPeer, adjustBoth[:1])}
 	case isStandAlone(c) && (!isKnown || c.Facts.Cause == state.CauseNobodyListens):
-		return remedy{commands: []string{"HERE urbdadm connect RESOURCE:PEER"}}
+		return remedy{commands: connectAgain}
 	}
 	return r
 }

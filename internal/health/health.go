@@ -199,6 +199,7 @@ const (
 )
 
 func (j *judge) add(f Finding) {
+	j.spareWitness(&f)
 	j.report.Findings = append(j.report.Findings, f)
 	j.symptom(f.Kind, f.Level)
 }

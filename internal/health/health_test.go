@@ -192,12 +192,12 @@ func TestJudge(t *testing.T) {
 		{"a vote is not stored", 3, func(s scene) { s.onBeta.Facts.VoteUnstored = true }, Warning, "votes-unwritable", []string{"cannot be stored on beta, and does not count"}},
 		{"most votes are not stored", 3, func(s scene) {
 			s.disk.Info.HasQuorum, s.disk.Facts.VoteUnstored, s.onBeta.Facts.VoteUnstored = false, true, true
-		}, Critical, "votes-unwritable", []string{"cannot be stored on this node and beta", "Make /var/lib/urbd writable"}},
+		}, Critical, "votes-unwritable", []string{"cannot be stored on this node and beta", "Make /var/lib/urbd on this node and beta writable"}},
 		{"a vote is lost", 3, func(s scene) { s.disk.Facts.VoteLost = true }, OK, "", []string{"has been lost on this node, and does not count"}},
 		{"a vote is lost and a node is away", 3, func(s scene) {
 			s.loseGamma()
 			s.disk.Info.HasQuorum, s.onBeta.Facts.VoteLost = false, true
-		}, Critical, "not-connected", []string{"its vote has been lost on beta", "survives a reboot on beta"}},
+		}, Critical, "not-connected", []string{"its vote has been lost on beta", "a reboot leaves /var/lib/urbd on beta intact"}},
 		{"most votes are lost", 3, func(s scene) {
 			s.disk.Info.HasQuorum, s.disk.Facts.VoteLost, s.onBeta.Facts.VoteLost = false, true, true
 		}, Critical, "no-quorum", []string{"Nobody knows which disk was written last", "urbdadm primary --force r0"}},

@@ -60,7 +60,7 @@ func (j *judge) promise(v *volume) {
 
 // adviseTowardPromise says what to do on a node whose own options ask for the promise.
 func (j *judge) adviseTowardPromise(v *volume, f *Finding) {
-	unwilling := v.names(func(p peer) bool { return p.connected() && !p.wantsRecord() })
+	unwilling := v.names(func(p peer) bool { return p.connected() && !p.wantsRecord() && !j.isWitness(p.name()) })
 	f.causes = []cause{ofKind(VotesUnwritable)}
 	switch primaries := len(primaryPeers(j.r)) + count(j.r.Info.Role == genl.RolePrimary); {
 	case j.r.Facts.LocalFlush:

@@ -60,7 +60,7 @@ func (j *judge) unstoredVotes(v *volume) {
 	} else if len(f.Peers) == 0 {
 		f.causes, f.effect = []cause{func(other *Finding) bool { return other.Kind == VotesUnwritable && other.Volume == nil }}, f.Reason
 	}
-	f.Advise("Make /var/lib/urbd writable there. The log has the error.", Command{node, j.journal().Args})
+	f.Advise("Make "+j.voteFolders(names)+" writable. The log has the error.", Command{node, j.journal().Args})
 	j.add(f)
 }
 
@@ -171,15 +171,16 @@ func (j *judge) noQuorum(v *volume) {
 	}
 	lacks := v.target() + " has no quorum on this node"
 	hasMostVotes := 2*v.Facts.VotesPresent > v.Facts.Votes
+	checkFolders := "Check that a reboot leaves " + j.voteFolders(v.nodesWithLostVote()) + " intact."
 	switch lost := prose.List(v.nodesWithLostVote(), "and"); {
 	case lost != "" && len(v.away()) == 0:
 		f.Reason = fmt.Sprintf("%s, and its vote has been lost on %s.", lacks, lost)
 		f.Risk = "Nobody knows which disk was written last. Writes are lost if they are only on a disk that was replaced or is not attached."
 		f.Advise(fmt.Sprintf("If this lasts, attach the disks that the nodes have had. Then run 'urbdadm primary --force %s' on the Primary. "+
-			"Without one, 'urbdadm primary %[1]s' names the node to run it on. Check that /var/lib/urbd survives a reboot on %s.", v.resource, lost))
+			"Without one, 'urbdadm primary %[1]s' names the node to run it on. %s", v.resource, checkFolders))
 		f.causes = []cause{replacement, ofKind(NoDisk, PeerNoDisk).of(v)}
 	case lost != "":
-		f.Reason = fmt.Sprintf("%s, and its vote has been lost on %s. Check that /var/lib/urbd survives a reboot on %[2]s.", lacks, lost)
+		f.Reason = fmt.Sprintf("%s, and its vote has been lost on %s. %s", lacks, lost, checkFolders)
 	case v.Facts.Votes == 0, len(v.nodesWithUnstoredVote()) > 0:
 		f.Reason = lacks + "."
 	case hasMostVotes && !v.reachesGoodData():

@@ -19,11 +19,12 @@ type remedy struct {
 }
 
 var (
-	adjustBoth = []string{"HERE urbdadm adjust RESOURCE", "PEER urbdadm adjust RESOURCE"}
-	askPeer    = []string{"PEER urbdadm health RESOURCE"}
-	askDoctor  = []string{"HERE urbdadm doctor RESOURCE"}
-	askBoth    = slices.Concat(askDoctor, askPeer)
-	giveWay    = slices.Concat([]string{"HERE urbdadm secondary RESOURCE"}, adjustBoth)
+	adjustBoth   = []string{"HERE urbdadm adjust RESOURCE", "PEER urbdadm adjust RESOURCE"}
+	connectAgain = []string{"HERE urbdadm connect RESOURCE:PEER"}
+	askPeer      = []string{"PEER urbdadm health RESOURCE"}
+	askDoctor    = []string{"HERE urbdadm doctor RESOURCE"}
+	askBoth      = slices.Concat(askDoctor, askPeer)
+	giveWay      = slices.Concat([]string{"HERE urbdadm secondary RESOURCE"}, adjustBoth)
 
 	anyRemedy      = remedy{do: "Check that PEER is running.", commands: askPeer}
 	sameNetSection = remedy{do: "Make the net section the same on both nodes.", commands: adjustBoth}
@@ -72,6 +73,9 @@ var remedies = map[state.Cause]remedy{
 }
 
 func remedyFor(c *control.Connection) (r remedy, found bool) {
+	if c.Net.Witness != "" {
+		return witnessRemedy(c), c.Facts.Cause.IsFault()
+	}
 	lacksInterface := func(p control.PathState) bool {
 		ip := p.MyAddr.Addr()
 		return ip.Is6() && ip.IsLinkLocalUnicast() && ip.Zone() == ""

@@ -166,7 +166,7 @@ func (j *judge) namesOf(nodes uint32) (names []string) {
 		case id == j.r.Opts.NodeID:
 			names = append(names, j.Node)
 		default:
-			names = append(names, fmt.Sprint("node-id ", id))
+			names = append(names, prose.Node("", id))
 		}
 	}
 	return names

@@ -208,6 +208,8 @@ func (j *judge) suspect(v *volume, p peer) string {
 	const votes = "folder of votes, /var/lib/urbd"
 	what := j.peerDisk(v, p)
 	switch {
+	case j.isWitness(p.name()):
+		what = "the folder of the witness"
 	case p.client() && HasPromise(v.Device):
 		what = p.name() + "'s " + votes
 	case p.client():
@@ -325,6 +327,9 @@ func (j *judge) peerVolume(v *volume, p peer) {
 		f.Reason = fmt.Sprintf("%s is connected, but does not replicate %s.", p.name(), v.target())
 		f.Doing = "The daemon waits for the peer to announce the volume."
 		f.Advise("If this lasts, check that the configuration of "+p.name()+" has the volume.", Adm(p.name(), "adjust", v.resource))
+		if j.isWitness(p.name()) {
+			f.Advise("If this lasts, the witness has refused the volume. " + askWitness)
+		}
 	case p.client():
 		return
 	case disk < genl.Inconsistent:

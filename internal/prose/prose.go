@@ -54,3 +54,11 @@ func Share(part, whole uint64) string {
 	}
 	return fmt.Sprintf("%.1f %%", min(math.Floor(1000*float64(part)/float64(whole)), 999)/10)
 }
+
+// Node returns the name of a node. Only a node whose name is not known is called by its node-id.
+func Node[ID uint8 | uint32](name string, id ID) string {
+	if name == "" {
+		return fmt.Sprint("node-id ", id)
+	}
+	return name
+}

@@ -241,6 +241,9 @@ func (a *agent) awaitPeers() error {
 			return nil
 		}
 		if c := r.Connections[missing]; time.Now().After(deadline) {
+			if c.Net.Witness != "" { // The daemon's words have its address. It does not use the port of the plan.
+				return fmt.Errorf("the witness is not connected after %v. %s\nMake the firewalls let that link through", connectLimit, c.Stats.Why)
+			}
 			return fmt.Errorf("%s is not connected after %v. %s\nMake the firewalls let the nodes reach each other at the TCP port of the plan", c.Net.Name, connectLimit, c.Stats.Why)
 		}
 	}

@@ -211,7 +211,7 @@ func (a *agent) forgetFormerPeers() error {
 			return a.forget(ids)
 		}
 		if time.Now().After(deadline) {
-			return fmt.Errorf("the former nodes with the node-ids %v cannot be forgotten without ending the record. 'urbdadm health %s' there says more", ids, r.Name)
+			return fmt.Errorf("the nodes that have left cannot be forgotten without ending the record. 'urbdadm health %s' there says more", r.Name)
 		}
 	}
 }

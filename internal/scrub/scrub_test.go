@@ -100,7 +100,7 @@ func TestFailOverDuringTheRepair(t *testing.T) {
 			t.Fatalf("%+v", s)
 		}
 		c.begin(2, control.ScrubOptions{Undo: s.ID})
-		if s := c.await(2, slotErrand, control.ScrubStopped); s.Repaired != 1 || !strings.Contains(s.Why, "node 0 has saved blocks that node 1 lacks") {
+		if s := c.await(2, slotErrand, control.ScrubStopped); s.Repaired != 1 || !strings.Contains(s.Why, "node-id 0 has saved blocks that node-id 1 lacks") {
 			t.Errorf("%+v", s)
 		}
 	})

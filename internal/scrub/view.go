@@ -8,6 +8,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/internal/scrub/mend"
 	"github.com/urbd/urbd/replication/checksum"
 )
@@ -56,12 +57,7 @@ func nodeSet(nodes ...uint8) (set uint32) {
 
 func first(set uint32) uint8 { return uint8(bits.TrailingZeros32(set)) }
 
-func (v *View) name(node uint8) string {
-	if name := v.Names[node]; name != "" {
-		return name
-	}
-	return fmt.Sprintf("node %d", node)
-}
+func (v *View) name(node uint8) string { return prose.Node(v.Names[node], node) }
 
 func (v *View) onlyPrimary() (node uint8, ok bool) {
 	return first(v.Primaries), bits.OnesCount32(v.Primaries) == 1

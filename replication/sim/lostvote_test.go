@@ -302,7 +302,7 @@ func TestRecord_UnstoredVotesAreNotLost(t *testing.T) {
 		s.Run(5 * Second)
 		s.primary(nB)
 		s.ends(s.submit(nB, replication.OpRead, 1), 0)
-		s.expect(strings.Contains(r.Text, "node-ids [1 2] cannot store their votes"), "the refusal is %d %q", r.Code, r.Text)
+		s.expect(strings.Contains(r.Text, "cannot store their votes: node-id 1 and node-id 2."), "the refusal is %d %q", r.Code, r.Text)
 	}, majority, clients(nC))
 }
 

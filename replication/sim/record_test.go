@@ -37,7 +37,7 @@ func TestRecord_VoteOutlastsARestart(t *testing.T) {
 		s.start(nC)
 		s.are(state.Outdated, nB, nC)
 		r := s.Try(s.Nodes[nB], promotion)
-		s.expect(!r.OK() && strings.Contains(r.Text, "node-ids [0] are not in reach") && strings.Contains(r.Text, "--force"), "the refusal is %d %q", r.Code, r.Text)
+		s.expect(!r.OK() && strings.Contains(r.Text, "no disk of node-id 0 is in reach") && strings.Contains(r.Text, "--force"), "the refusal is %d %q", r.Code, r.Text)
 	}, majority)
 }
 
@@ -238,7 +238,7 @@ func TestRecord_ForcedPromotionGoesOn(t *testing.T) {
 		s.kill(nC)
 		s.Run(Second)
 		r := s.Try(s.Nodes[nB], promotion)
-		s.expect(r.Code == state.SSNoQuorum && strings.Contains(r.Text, "node-ids [0 1 2], and has those of [1]"), "the refusal is %d %q", r.Code, r.Text)
+		s.expect(r.Code == state.SSNoQuorum && strings.Contains(r.Text, "node-id 0, this node and node-id 2, and has only those of this node"), "the refusal is %d %q", r.Code, r.Text)
 		s.do(nB, byForce)
 		s.write(nB, 1, 1)
 		s.mend()

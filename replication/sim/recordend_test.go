@@ -354,7 +354,8 @@ func TestRecord_SaysWhyThereIsNone(t *testing.T) {
 		says("quorum is not set to majority", nC)
 		s.vol(nB).vote.broken = true
 		s.do(nC, command{Kind: replication.CmdResOpts, Res: &s.Conf.Res})
-		says("node-id 1 cannot store its vote", nA, nB, nC)
+		says("node-id 1 cannot store its vote", nA, nC)
+		says("this node cannot store its vote", nB)
 		s.kill(nB)
 		says("node-id 1 is not connected", nA, nC)
 		s.vol(nB).vote.broken = false

@@ -45,8 +45,8 @@ func TestVotesCannotBeStored(t *testing.T) {
 	for _, n := range []*native.Node{b, g} {
 		n.Run("mount", "--bind", "-o", "ro", "/var/lib/urbd", "/var/lib/urbd")
 	}
-	says(t, a, "primary r0", 11, "the node-ids [1 2] cannot store their votes")
-	says(t, a, "health", 2, "cannot be stored on beta and gamma", "Make /var/lib/urbd writable")
+	says(t, a, "primary r0", 11, "cannot store their votes: beta and gamma.")
+	says(t, a, "health", 2, "cannot be stored on beta and gamma", "Make /var/lib/urbd on beta and gamma writable")
 	g.Run("umount", "/var/lib/urbd")
 	says(t, a, "primary r0", 0)
 	write(t, a, 0, 1)

@@ -35,7 +35,7 @@ func (c *scrubCall) name(node uint8) string {
 	if uint32(node) == c.res.Opts.NodeID {
 		return c.node
 	}
-	return fmt.Sprintf("node %d", node)
+	return prose.Node("", node)
 }
 
 func (c *scrubCall) names(set uint32) string {

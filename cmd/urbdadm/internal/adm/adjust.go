@@ -8,6 +8,7 @@ import (
 
 	"github.com/urbd/urbd/control/config"
 	"github.com/urbd/urbd/internal/cli/refusal"
+	"github.com/urbd/urbd/internal/prose"
 )
 
 // running is what the server says about a resource: the output of show, parsed.
@@ -73,6 +74,12 @@ func (r *running) connection(id int) *config.ConnectionSection {
 		}
 	}
 	return nil
+}
+
+// peerName names a peer to which the daemon has a connection.
+func (r *running) peerName(id int) string {
+	name, _ := listOf(r.connection(id).Net).Get(config.Find(config.SectionNet, "_name"))
+	return prose.Node(name, uint32(id))
 }
 
 // hasDisk reports whether a volume has a disk attached. r may be nil.

@@ -128,8 +128,7 @@ func (d *drift) connections() {
 	links := d.t.links()
 	for _, c := range d.run.Connections {
 		if !slices.ContainsFunc(links, func(k config.Link) bool { return k.Peer.NodeID == c.PeerNodeID }) {
-			name, _ := listOf(c.Net).Get(config.Find(config.SectionNet, "_name"))
-			d.differs("The daemon has the peer %s (node-id %d), and the configuration has not.", name, c.PeerNodeID)
+			d.differs("The daemon has the peer %s (node-id %d), and the configuration has not.", d.run.peerName(c.PeerNodeID), c.PeerNodeID)
 		}
 	}
 	for _, k := range links {

@@ -105,7 +105,8 @@ func (p *plan) remindOfFormerPeers(forgotten uint32) {
 	for _, c := range p.steps("del-peer") {
 		hadDisk := func(v *config.Volume) bool { return keepsBitmap(peerDeviceOf(p.before.connection(c.peer()), v.VNR)) }
 		if p.removes(c.peer()) && forgotten&(1<<c.peer()) == 0 && !p.onPeer("forget-peer", c.peer()) && slices.ContainsFunc(p.t.disks(), hadDisk) {
-			fmt.Fprintf(p.a.stderr, "%s: node %d still counts for quorum. When it is down for good, run '%s forget-peer %[1]s %[2]d'.\n", c.res, c.peer(), p.a.setup.shown)
+			fmt.Fprintf(p.a.stderr, "%s: %s still counts for quorum. When it is down for good, run '%s forget-peer %[1]s %[4]d'.\n",
+				c.res, p.before.peerName(c.peer()), p.a.setup.shown, c.peer())
 		}
 	}
 }

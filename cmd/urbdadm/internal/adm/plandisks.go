@@ -157,7 +157,7 @@ func slotsFor(sb *md.Superblock, peers map[int]bool, hosts []*config.Host) (forg
 func (p *plan) forget(id int, v *config.Volume, detached bool) error {
 	res := p.t.res.Name
 	if p.before.connection(id) != nil && !p.onPeer("del-peer", id) && !p.renumbers {
-		return p.refusal(fmt.Sprintf("Not enough free bitmap slots while node %d is a peer", id), "Adjust the whole resource: '%s adjust %s'.", p.a.name, res)
+		return p.refusal("Not enough free bitmap slots while "+p.before.peerName(id)+" is a peer", "Adjust the whole resource: '%s adjust %s'.", p.a.name, res)
 	}
 	removes := func(c *call) bool { return c.name == "del-peer" && c.peer() == id }
 	if i := slices.IndexFunc(p.calls[stageTurns], removes); i >= 0 {

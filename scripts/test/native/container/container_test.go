@@ -249,7 +249,7 @@ func TestProbes(t *testing.T) {
 	waits := func() {
 		t.Helper()
 		a.Run("urbd", "probe", "live")
-		if o := a.Fails("urbd", "probe", "ready"); !strings.Contains(o.Stderr, "node-id 1 was connected") {
+		if o := a.Fails("urbd", "probe", "ready"); !strings.Contains(o.Stderr, b.Name+" was connected") {
 			t.Fatalf("%s", o.Stderr)
 		}
 	}
