@@ -62,6 +62,7 @@ const (
 	CmdCloseChecked  // Peer. It answers a Knock with Parting.
 	CmdSeal          // Vol, Seal, Capacity, which has the present layout. The Reply waits until the seal is stable.
 	CmdRenewLeases   // A Primary asks for its leases as a read would. VolumeFacts.ConfirmedAt has the result.
+	CmdUsers         // Users. It is news of the applications that have a volume of a Secondary open.
 )
 
 // Shown describes the data that applications saw on a volume.
@@ -133,7 +134,8 @@ type Command struct {
 	OfSightings bool   // For CmdVoteStored: as in the StoreVote.
 
 	Openers Openers // For CmdOpeners.
-	Failed  int     // For CmdAdmit: how many requests the core has failed. The core sets it before it replies.
+	Users   Users
+	Failed  int // For CmdAdmit: how many requests the core has failed. The core sets it before it replies.
 }
 
 // dds returns the flags of a resize as P_SIZES carries them.
@@ -213,4 +215,16 @@ const (
 	OpenersAdmitted
 	// OpenersNone says that nobody has a volume open. This answer also has the effect of CmdEndReading.
 	OpenersNone
+)
+
+// Users is the news in a CmdUsers. CmdEndReading says that all users have gone.
+type Users uint8
+
+const (
+	// UsersSeen says that a volume may be open for somebody who could have left dirty pages, even without any request.
+	UsersSeen Users = iota
+	// UsersStale says that the previous core had stale users.
+	UsersStale
+	// UsersReplaced says that all users have gone, and that new ones have come who know nothing yet.
+	UsersReplaced
 )

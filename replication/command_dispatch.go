@@ -50,9 +50,11 @@ func (c *Core) onCommand(cmd *Command) {
 	case CmdBeginReading:
 		c.beginReading(cmd)
 	case CmdEndReading:
-		c.reading = false
+		c.reading, c.users = false, secondaryUsers{}
 		c.failIO = c.failIO && (!cmd.Force || c.inUse()) // Force says that the users who were thrown out have gone.
 		c.reply(cmd.ID, state.SSSuccess, "")
+	case CmdUsers:
+		c.onUsers(cmd)
 	case CmdOpeners:
 		c.onOpeners(cmd)
 	case CmdCloseChecked:

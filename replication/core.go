@@ -68,6 +68,8 @@ type Core struct {
 	reading             bool // Applications have a volume open for reading, whatever our role.
 	isPromotedByOpen    bool // The last promotion was asked for by an open, so the last close will end it.
 	readersAwaitingPing int  // How many readers wait for a Primary to answer a ping.
+	users               secondaryUsers
+	peerWroteAt         int64 // When a peer last sent a write that it alone may make, in the time of Event.Now.
 	handlers            []handlerWait
 	serial              uint32 // The last index given to an IOID that belongs to no pool.
 

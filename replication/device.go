@@ -102,8 +102,11 @@ type Device struct {
 	tallyNews tallyNews
 	seen      sightingKeeper
 
-	lastRead ConnIndex // The peer that we last read from.
-	readAway bool      // For round-robin reading: the last read went to a peer.
+	lastRead  ConnIndex // The peer that we last read from.
+	hasUsers  bool      // The volume existed when the users of the Secondary came (Core.users).
+	usersData shownData // The data that those users began with.
+
+	readAway bool // For round-robin reading: the last read went to a peer.
 
 	ublkRequests  int    // How many requests of ublk we hold.
 	inLog         int    // How many requests are in the transfer log.

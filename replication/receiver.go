@@ -225,6 +225,9 @@ func (c *Core) onData(n *Connection, p *PeerDevice, ev *Event) error {
 	}
 	p.recvSect += uint64(unit.SectorsOf(uint64(bytes)))
 	p.usedAt = c.now
+	if !n.net.TwoPrimaries {
+		c.peerWroteAt = c.now
+	}
 	e := n.in.at(n.in.open())
 	e.size++
 	p.advancePeerPosition(unit.SectorsOf(uint64(bytes)))

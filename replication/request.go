@@ -38,6 +38,7 @@ type Request struct {
 	lacked      bool // A peer that has since been removed did not get the write.
 	wasRefused  bool // A peer has refused the write in favour of its own.
 	inTurn      bool // This is a large range that counts in the present turn; see request_range.go.
+	isAdmitted  bool // The shell has answered a knock while this read waited.
 	tries       uint8
 	mendWaits   uint8  // How often this read has waited for a mend.
 	refusedBy   uint32 // A bit for each node-id that could not serve this read.

@@ -302,6 +302,9 @@ func (c *Core) checkPromotion(m *promotion) state.RV {
 	if rv.OK() && c.joiningPrimary() != nil {
 		rv = state.SSTwoPrimaries
 	}
+	if rv.OK() && c.hasStaleUsers() {
+		rv = state.SSDeviceInUse
+	}
 	if rv.OK() && m.cmd.Auto {
 		rv = c.mayGoOn(toWrite)
 	}

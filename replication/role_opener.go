@@ -17,7 +17,8 @@ func (d *Device) admitOnSecondary(r *Request) bool {
 	switch {
 	case r.op == OpFlush: // Nothing has been written, so there is nothing to flush.
 		c.finish(r)
-	case r.op == OpRead && c.reading && c.mayRead().OK():
+	case r.op == OpRead && c.reading && c.mayRead().OK() && (r.isAdmitted || !c.users.areStale):
+		// Beside stale users the shell is asked about each read, because it may be that of a new mount.
 		if !d.confirmRead(r) {
 			return false
 		}
@@ -45,6 +46,11 @@ func (d *Device) answerKnock(cmd *Command) {
 			c.finish(r)
 			cmd.Failed++
 			return false
+		})
+	} else if c.users.areStale {
+		d.door.filter(c, func(r *Request) bool {
+			r.isAdmitted = true
+			return true
 		})
 	}
 	c.reply(cmd.ID, state.SSSuccess, "")
@@ -132,7 +138,7 @@ func (c *Core) onOpeners(cmd *Command) {
 	}
 	open := cmd.Openers == OpenersSome || q.outdated
 	if !open && cmd.Openers == OpenersNone {
-		c.reading = false
+		c.reading, c.users = false, secondaryUsers{}
 	}
 	waiting := q.waiting
 	*q = consent{deciding: true, open: open}
@@ -203,6 +209,9 @@ func (c *Core) mayWrite() state.RV {
 	}
 	if _, rv := c.states().MayPromote(false, false); !rv.OK() {
 		return rv
+	}
+	if c.hasStaleUsers() {
+		return state.SSDeviceInUse
 	}
 	return c.mayGoOn(toWrite)
 }

@@ -94,7 +94,7 @@ func TestGuestClaim(t *testing.T) {
 	t.Run("device mapper", func(t *testing.T) {
 		_ = exec.Command("modprobe", "dm_mod").Run() // or built in
 		run(t, "dmsetup", "create", "over", "--noudevsync", "--table", "0 65536 linear "+path+" 0")
-		busy(t, path, "dm-0", "holder", 0)
+		busy(t, path, "dm-0", "the mapping ", 0)
 		run(t, "dmsetup", "remove", "--noudevsync", "over")
 	})
 

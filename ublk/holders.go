@@ -2,6 +2,7 @@ package ublk
 
 import (
 	"bufio"
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -22,9 +23,11 @@ import (
 type Holder struct {
 	PID   int       // 0 for the kernel's own
 	Comm  string    // the process's name; "swap", or the name of the stacked device
-	How   string    // "open", "mounted on /srv", "swap", "holder"
+	How   string    // "open", "mounted on /srv", "swap", or what is stacked on the disk and how to end that
 	Mount string    // where the disk is mounted, "" if this is no mount
 	Since time.Time // not before: the process's start, zero if it has none
+
+	Writes bool // It is a mount for writing, or a stacked device that is not read-only.
 }
 
 func (h Holder) String() string {
@@ -33,16 +36,24 @@ func (h Holder) String() string {
 
 // Holders lists who uses the disk at path or one of its partitions, without
 // opening it. The driver never says who opened, so this looks at the
-// descriptors and mounts of all processes, at swap and at stacked devices; what
+// descriptors, mappings and mounts of all processes, at swap, at stacked devices and at the kernel's targets; what
 // starts meanwhile may be missed. It stats files of every process, so it may
 // hang where one of them would: run it in a helper process (ServeClaim).
 func Holders(path string) ([]Holder, error) {
+	return search(path, processes, mounted, swaps, stacked, loops, targets)
+}
+
+// KernelHolders lists the mounts in all namespaces and the stacked devices, of the disk at path and of its
+// partitions. Unlike Holders it asks no process about its files, so it does not hang.
+func KernelHolders(path string) ([]Holder, error) { return search(path, mounted, stacked) }
+
+func search(path string, looks ...func(devSet) ([]Holder, error)) ([]Holder, error) {
 	devs, err := numbers(path)
 	if err != nil {
 		return nil, err
 	}
 	var all []Holder
-	for _, look := range []func(devSet) ([]Holder, error){processes, swaps, stacked, loops} {
+	for _, look := range looks {
 		found, err := look(devs)
 		if err != nil {
 			return nil, fmt.Errorf("holders of %s: %w", path, err)
@@ -63,21 +74,7 @@ func numbers(path string) (devSet, error) {
 	if st.Mode&unix.S_IFMT != unix.S_IFBLK {
 		return nil, fmt.Errorf("holders of %s: not a block device", path)
 	}
-	devs := devSet{st.Rdev}
-	parts, err := filepath.Glob(sysDir(st.Rdev) + "/*/partition")
-	if err != nil {
-		return nil, err
-	}
-	for _, p := range parts {
-		b, err := os.ReadFile(filepath.Join(filepath.Dir(p), "dev"))
-		if err != nil {
-			continue // gone since
-		}
-		if dev, ok := parseDev(strings.TrimSpace(string(b))); ok {
-			devs = append(devs, dev)
-		}
-	}
-	return devs, nil
+	return append(devSet{st.Rdev}, numbersIn(sysDir(st.Rdev)+"/*/dev")...), nil
 }
 
 func sysDir(dev uint64) string {
@@ -92,43 +89,109 @@ func parseDev(s string) (uint64, bool) {
 	return unix.Mkdev(uint32(a), uint32(b)), ok && err1 == nil && err2 == nil
 }
 
-// isNode reports whether path, followed, is a block device of the set. It asks no file server.
-func (d devSet) isNode(path string) bool {
+// nodeNumber returns the number of the block device to which path leads, or 0. It asks no file server.
+func nodeNumber(path string) uint64 {
 	var st unix.Statx_t
-	return filepath.IsAbs(path) && unix.Statx(unix.AT_FDCWD, path, unix.AT_STATX_DONT_SYNC, unix.STATX_TYPE, &st) == nil &&
-		st.Mode&unix.S_IFMT == unix.S_IFBLK && slices.Contains(d, unix.Mkdev(st.Rdev_major, st.Rdev_minor))
+	if !filepath.IsAbs(path) || unix.Statx(unix.AT_FDCWD, path, unix.AT_STATX_DONT_SYNC, unix.STATX_TYPE, &st) != nil || st.Mode&unix.S_IFMT != unix.S_IFBLK {
+		return 0
+	}
+	return unix.Mkdev(st.Rdev_major, st.Rdev_minor)
 }
 
-// processes looks at the descriptors of every process but this one, and once
-// per mount namespace at the mounts.
-func processes(devs devSet) ([]Holder, error) {
+// isNode reports whether path leads to a block device of the set.
+func (d devSet) isNode(path string) bool { return slices.Contains(d, nodeNumber(path)) }
+
+// eachProcess calls f with the id of each process, and its folder in /proc.
+func eachProcess(f func(pid int, dir string)) error {
 	entries, err := os.ReadDir("/proc")
-	if err != nil {
-		return nil, err
-	}
-	var found []Holder
-	seen := map[string]bool{}
 	for _, e := range entries {
-		pid, err := strconv.Atoi(e.Name())
-		if err != nil {
+		if pid, err := strconv.Atoi(e.Name()); err == nil {
+			f(pid, filepath.Join("/proc", e.Name()))
+		}
+	}
+	return err
+}
+
+// processes looks at the descriptors and mappings of every process but this one.
+func processes(devs devSet) (found []Holder, err error) {
+	err = eachProcess(func(pid int, dir string) {
+		switch {
+		case pid == os.Getpid():
+		case devs.openIn(dir):
+			found = append(found, process(pid, "open"))
+		case devs.mappedIn(dir):
+			found = append(found, process(pid, "mapped into its memory"))
+		}
+	})
+	return found, err
+}
+
+// mappedIn reports whether the process has mapped the disk, which keeps the disk open without a descriptor.
+func (d devSet) mappedIn(proc string) bool {
+	maps, _ := os.ReadFile(proc + "/maps") // The process may have ended.
+	for line := range strings.Lines(string(maps)) {
+		if !strings.Contains(line, " /dev/") {
 			continue
 		}
-		dir := filepath.Join("/proc", e.Name())
-		if pid != os.Getpid() && devs.openIn(dir) {
-			found = append(found, process(pid, "open"))
+		var from, to uint64
+		if _, err := fmt.Sscanf(line, "%x-%x", &from, &to); err == nil && d.isNode(fmt.Sprintf("%s/map_files/%x-%x", proc, from, to)) {
+			return true
 		}
+	}
+	return false
+}
+
+// mounted looks at the mounts of every namespace.
+func mounted(devs devSet) (found []Holder, err error) {
+	devs = devs.withBtrfsPartners()
+	seen := map[string]bool{}
+	err = eachProcess(func(pid int, dir string) {
 		ns, err := os.Readlink(dir + "/ns/mnt")
 		if err != nil || seen[ns] {
-			continue // ended meanwhile, a kernel thread, or known
+			return // The process has ended, is a thread of the kernel, or has a namespace that was searched.
 		}
 		seen[ns] = true
 		for _, m := range devs.mounts(dir + "/mountinfo") {
 			h := process(pid, "mounted on "+m.Mountpoint)
-			h.Mount = m.Mountpoint
+			h.Mount, h.Writes = m.Mountpoint, MountWrites(m)
 			found = append(found, h)
 		}
+	})
+	return found, err
+}
+
+// MountWrites reports whether the file system of a mount may write. It may do so although this one mount is read-only.
+func MountWrites(m *mountinfo.Info) bool {
+	return slices.Contains(strings.Split(m.VFSOptions, ","), "rw")
+}
+
+// withBtrfsPartners adds the other devices of a mounted Btrfs that has one of these. Its mounts name only one device.
+func (d devSet) withBtrfsPartners() devSet {
+	all := d
+	fileSystems, _ := filepath.Glob("/sys/fs/btrfs/*/devices") // Glob fails only for a malformed pattern.
+	for _, dir := range fileSystems {
+		if members := numbersIn(dir + "/*/dev"); slices.ContainsFunc(members, func(dev uint64) bool { return slices.Contains(d, dev) }) {
+			all = slices.Concat(all, members)
+		}
 	}
-	return found, nil
+	return all
+}
+
+// numbersIn reads the files "dev" of sysfs that match a pattern.
+func numbersIn(pattern string) (devs devSet) {
+	files, _ := filepath.Glob(pattern) // Glob fails only for a malformed pattern.
+	for _, f := range files {
+		if dev, ok := parseDev(attribute(f)); ok {
+			devs = append(devs, dev)
+		}
+	}
+	return devs
+}
+
+// attribute returns the text of a file in /sys, or "" if its device has gone.
+func attribute(path string) string {
+	text, _ := os.ReadFile(path)
+	return strings.TrimSpace(string(text))
 }
 
 // openIn reports whether the process has a descriptor of the disk.
@@ -154,11 +217,24 @@ func (d devSet) mounts(path string) []*mountinfo.Info {
 		return nil
 	}
 	defer f.Close()
+	root := filepath.Dir(path) + "/root"
 	found, _ := mountinfo.GetMountsFromReader(f, func(m *mountinfo.Info) (skip, stop bool) {
-		// A file system with numbers of its own (btrfs) names its source.
-		return !slices.Contains(d, unix.Mkdev(uint32(m.Major), uint32(m.Minor))) && !d.isNode(m.Source), false
+		return !slices.Contains(d, MountedDevice(m, root)), false
 	})
 	return found
+}
+
+// MountedDevice returns the number of the block device below a mount, or 0. A file system with numbers of its own, such
+// as Btrfs, is known by its source. root is the root folder of the mount's namespace. A container need not have
+// the source's node, so that is also looked for in our own /dev.
+func MountedDevice(m *mountinfo.Info, root string) uint64 {
+	if m.Major != 0 {
+		return unix.Mkdev(uint32(m.Major), uint32(m.Minor))
+	}
+	if !strings.HasPrefix(m.Source, "/dev/") {
+		return 0
+	}
+	return cmp.Or(nodeNumber(root+m.Source), nodeNumber(m.Source))
 }
 
 // unescape undoes the octal escapes of /proc/swaps.
@@ -193,37 +269,6 @@ func swaps(devs devSet) ([]Holder, error) {
 	for s.Scan() {
 		if f := strings.Fields(s.Text()); len(f) > 0 && devs.isNode(unescape(f[0])) {
 			found = append(found, Holder{Comm: "swap", How: "swap"})
-		}
-	}
-	return found, nil
-}
-
-// stacked lists the devices that claimed the disk: device mapper, md.
-func stacked(devs devSet) ([]Holder, error) {
-	var found []Holder
-	for _, dev := range devs {
-		entries, err := os.ReadDir(sysDir(dev) + "/holders")
-		if err != nil && !errors.Is(err, os.ErrNotExist) {
-			return nil, err
-		}
-		for _, e := range entries {
-			found = append(found, Holder{Comm: e.Name(), How: "holder"})
-		}
-	}
-	return found, nil
-}
-
-// loops lists loop devices on the disk, which claim nothing.
-func loops(devs devSet) ([]Holder, error) {
-	files, err := filepath.Glob("/sys/block/loop*/loop/backing_file")
-	if err != nil {
-		return nil, err
-	}
-	var found []Holder
-	for _, f := range files {
-		b, err := os.ReadFile(f)
-		if err == nil && devs.isNode(strings.TrimSpace(string(b))) {
-			found = append(found, Holder{Comm: filepath.Base(filepath.Dir(filepath.Dir(f))), How: "holder"})
 		}
 	}
 	return found, nil

@@ -3,6 +3,7 @@ package ublk
 import (
 	"fmt"
 	"io"
+	"slices"
 
 	"golang.org/x/sys/unix"
 )
@@ -23,19 +24,43 @@ func (h *hold) idle() report {
 	if holders = others(holders); err != nil || len(holders) > 0 {
 		return refusal(holders, err)
 	}
-	// A file system that is still being unmounted, or a user inside the kernel, is in no list.
-	// Beside a plain descriptor the exclusive one is not the last, and gone in microseconds.
-	plain, err := unix.Open(h.path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	return refusal(claimants(h.path))
+}
+
+// ServeUsers is the main of a helper that reports, to ClaimDisk, all users of the disk at path that can be found.
+// It neither reads nor writes the disk.
+func ServeUsers(path string, in io.Reader, out io.Writer) error {
+	h := &hold{path: path, fd: -1}
+	return h.serve(h.users, in, out)
+}
+
+func (h *hold) users() report {
+	holders, err := Holders(h.path)
 	if err != nil {
-		return refusal(nil, fmt.Errorf("open %s: %w", h.path, err))
+		return refusal(nil, err)
+	}
+	if slices.ContainsFunc(holders, func(u Holder) bool { return u.How != "open" }) { // That user may explain a claim.
+		return refusal(holders, nil)
+	}
+	unknown, err := claimants(h.path)
+	return refusal(append(holders, unknown...), err)
+}
+
+// claimants returns unknownHolder if somebody has claimed the disk at path. A file system that is still being
+// unmounted, or was unmounted lazily, is in no list.
+func claimants(path string) ([]Holder, error) {
+	// Beside a plain descriptor the exclusive one is not the last, and gone in microseconds.
+	plain, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return nil, fmt.Errorf("open %s: %w", path, err)
 	}
 	defer unix.Close(plain)
-	fd, err := unix.Open(h.path, unix.O_RDONLY|unix.O_EXCL|unix.O_CLOEXEC, 0)
+	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_EXCL|unix.O_CLOEXEC, 0)
 	switch err {
 	case nil:
-		return refusal(nil, unix.Close(fd))
+		return nil, unix.Close(fd)
 	case unix.EBUSY:
-		return refusal([]Holder{unknownHolder}, nil)
+		return []Holder{unknownHolder}, nil
 	}
-	return refusal(nil, fmt.Errorf("claim %s: %w", h.path, err))
+	return nil, fmt.Errorf("claim %s: %w", path, err)
 }

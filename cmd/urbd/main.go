@@ -114,6 +114,9 @@ func main() {
 	case command == "write-disk" && len(args) == 2:
 		leaveUnit()
 		exit(ublk.ServeWriteOut(args[1], os.Stdin, os.Stdout))
+	case command == "search-disk" && len(args) == 2:
+		leaveUnit()
+		exit(ublk.ServeUsers(args[1], os.Stdin, os.Stdout))
 	case command == "idle-disk" && len(args) == 2:
 		leaveUnit()
 		exit(ublk.ServeIdle(args[1], os.Stdin, os.Stdout))

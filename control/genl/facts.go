@@ -42,6 +42,11 @@ type ResourceFacts struct {
 	LocalFlush bool `nla:"40,local_flush"`
 	// Restore is what the node knows of the last restore, in JSON. control.Resource.Restore decodes it.
 	Restore string `nla:"41,restore,max=16384"`
+
+	// StaleUsers names the users that have kept a volume of this Secondary open while another node wrote. ThrownOutUsers names
+	// the mappings and mounts that still hold a device which a forced demotion has taken away.
+	StaleUsers     string `nla:"60,stale_users,max=512"`
+	ThrownOutUsers string `nla:"61,thrown_out_users,max=512"`
 }
 
 // DeviceFacts explain the state of a volume on this node.

@@ -51,6 +51,7 @@ func (r *resource) followLastClose(ctx context.Context) (done bool) {
 		if r.isPrimary() || !unused() {
 			return control.Code(genl.SSDeviceInUse)
 		}
+		defer r.reconcileSoon() // Stale users have kept the devices read-only.
 		return r.setReading(false)
 	}).Succeeded()
 }

@@ -59,7 +59,7 @@ func (r *resource) admitOpener(id int, write bool) {
 		if !use.Open {
 			return
 		}
-		write = use.Writable
+		write = use.Writes()
 	}
 	_ = r.open(r.life, uint32(id), write, who, 0)
 }
@@ -103,32 +103,40 @@ var errReadOnly = errors.New("the device is read-only")
 // admitRequest promotes the resource or makes it a reader, so that it can serve a request. The error says
 // why the request has to fail.
 func (r *resource) admitRequest(v *volume, write bool) error {
-	use, readOnly := r.n.uses([]*resource{r})[v.minor], r.isReadOnly(v)
-	who := fmt.Sprintf("a request for volume %d", v.number)
-	r.awaitPeerForMount(v, write)
-	if err := r.open(r.life, v.minor, write || use.Writable, who, r.requestPatience()); err != nil {
-		if write || use.Writable {
+	who, mount := fmt.Sprintf("a request for volume %d", v.number), r.mountCommand(v)
+	if !write && mount != 0 {
+		r.awaitPeerForMount(mount)
+		_ = r.releaseStaleUsers(r.life) // If they are still there, the read is refused below.
+	}
+	use, s := r.n.uses([]*resource{r})[v.minor], r.status()
+	if !write && s.HasStaleUsers && s.MayRead.OK() {
+		// A program gets the new data. A file system would mix them with the old ones in its caches, and a new mount
+		// would share those caches.
+		if users := r.n.tracker(); mount != 0 || users != nil && users.HasFileSystem(int(v.minor)) {
+			return r.refuseOpen(who, false, control.Code(genl.SSDeviceInUse))
+		}
+		return r.open(r.life, v.minor, false, who, 0)
+	}
+	readOnly := r.isReadOnly(v)
+	if err := r.open(r.life, v.minor, write || use.Writes(), who, r.requestPatience()); err != nil {
+		if write || use.Writes() {
 			r.mu.Lock()
 			r.refusedIO.writerRefusedAt = time.Now()
 			r.mu.Unlock()
 		}
 		return err
 	}
-	// If the device is still read-only, the obstacle has gone only a moment ago. mount(8) has found the
-	// device read-only, or is about to, and would settle for a read-only mount. So the read with which
-	// mount probes the device waits until the device is writable, and a read of the kernel fails.
-	if write || !readOnly || use.Descriptor && (r.isOnlyReadable(v) || r.awaitWritable(v)) {
+	if write || !readOnly {
+		return nil
+	}
+	// A device that stays read-only because a peer is not connected may still be read by programs. Otherwise the obstacle
+	// has gone only a moment ago. mount(8) has found the device read-only, or is about to, and would settle for a read-only
+	// mount that its user has not asked for. So the read with which mount probes the device waits until the device is
+	// writable, and a read of the kernel fails.
+	if use.Descriptor && (mount == 0 && r.status().MayWrite == state.SSNeedConnection || r.awaitWritable(v)) {
 		return nil
 	}
 	return errReadOnly
-}
-
-// isOnlyReadable reports whether the device stays read-only because a peer is not connected, while programs may still
-// read it. It returns false if mount(8) has the device open, because mount would fall back to a read-only mount
-// that its user has not asked for.
-func (r *resource) isOnlyReadable(v *volume) bool {
-	users := r.n.tracker()
-	return r.status().MayWrite == state.SSNeedConnection && (users == nil || !users.OpenedBy(int(v.minor), "mount"))
 }
 
 // openPatience returns the option auto-promote-timeout.
@@ -162,6 +170,9 @@ func (r *resource) open(ctx context.Context, minor uint32, write bool, who strin
 		}
 	}
 	for end := time.Now().Add(patience); ; {
+		if r.n.socketPath(minor) != "" { // The new client keeps followLastClose from seeing that the old ones have gone.
+			_ = r.releaseStaleUsers(ctx) // If they are still there, the core refuses a writer.
+		}
 		res := r.withRoleLock(ctx, func() control.Result { return r.tryOpen(minor, write, who) })
 		if res.Succeeded() {
 			return nil
@@ -216,6 +227,9 @@ func (r *resource) tryOpen(minor uint32, write bool, who string) control.Result 
 		return r.setReading(true)
 	}
 	if res := r.refuseBlindWriter(minor); !res.Succeeded() {
+		return res
+	}
+	if res := r.refuseEarlyOpener(); !res.Succeeded() {
 		return res
 	}
 	res := r.promoteCore(openedPrimary, false)

@@ -181,7 +181,7 @@ func explainTakenMinor(ctx context.Context, driver frontend.Driver, v *volume, w
 	case err != nil:
 		return err
 	case info.SrvPID < 0:
-		return fmt.Errorf("ublk device %d is stopped, and keeps its number while somebody has it open, as after secondary --force: close or unmount it", v.minor)
+		return fmt.Errorf("ublk device %d is stopped, and keeps its number while somebody has it open, as after secondary --force: close or unmount it%s", v.minor, namesOfStoppedHolders(v))
 	case info.SrvPID > 0 && unix.Kill(int(info.SrvPID), 0) == nil:
 		return fmt.Errorf("ublk device %d is served by process %d: give the volume another minor", v.minor, info.SrvPID)
 	}

@@ -33,7 +33,7 @@
 //	volumes and disks   volume.go, backing.go, disksize.go, knowndisks.go, lastknown.go,
 //	                    comeback.go, logsize.go, resize.go, votes.go, votefolder.go, voteprobe.go
 //	devices             device.go, shape.go, reconcile.go, udev.go, driver.go, sockets.go
-//	users of devices    users.go, claim.go, readonly.go, consent.go, suspend.go
+//	users of devices    users.go, staleusers.go, claim.go, readonly.go, consent.go, suspend.go
 //	roles               role.go, autopromote.go, autodemote.go, forceddemotion.go, refusedio.go,
 //	                    blindformat.go, rolenotes.go
 //	peers               connection.go, dial.go, peerretry.go, namespaces.go, tls.go, tlskeys.go

@@ -179,6 +179,7 @@ func (r *resource) refresh(open map[uint32]bool) *control.Resource {
 	r.publish() // This makes room in the engine's queue of reports.
 	s := r.statusVia((*engine.Engine).Refresh)
 	r.journalExposed(s)
+	r.journalStaleUsers(s)
 	r.reviewCertificates()
 	sockets := r.socketPaths()
 

@@ -57,6 +57,7 @@ func (r *resource) examine(used map[uint32]bool) control.Resource {
 	out.Facts.Scrubs = r.scrubFacts()
 	out.Facts.Restore = r.restoreFacts(s)
 	r.addCutVerifies(&out)
+	r.addUserFacts(&out.Facts, s)
 	if back, why := r.recoveryState(); back != nil {
 		select {
 		case <-back:

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -348,6 +349,16 @@ func (u *fakeUblk) Uses(ids []int) map[int]ublk.Use {
 		used[id] = ublk.Use{Open: u.busy[id] != nil, Descriptor: u.busy[id] != nil, Writable: u.busy[id] != nil && u.writers}
 	}
 	return used
+}
+
+func (u *fakeUblk) KnownUsers(id int) []ublk.Holder {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return slices.Clone(u.busy[id])
+}
+
+func (u *fakeUblk) FindUsers(_ context.Context, id int) ([]ublk.Holder, error) {
+	return u.KnownUsers(id), nil
 }
 
 func (u *fakeUblk) Unused(_ context.Context, id int) error {

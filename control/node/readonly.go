@@ -3,8 +3,10 @@ package node
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
+	"github.com/urbd/urbd/control/node/openers"
 	"github.com/urbd/urbd/replication/state"
 )
 
@@ -25,7 +27,7 @@ type accessState struct {
 // peers change the data. A flag that an administrator has set stays until the accessState changes. The
 // caller has the turn.
 func (r *resource) updateReadOnlyFlags(ctx context.Context) error {
-	s := r.status()
+	s := r.reportUnseenUsers(ctx)
 	primary := s.Role == state.Primary || r.isPrimary()
 	var errs []error
 	for _, st := range s.Devices {
@@ -101,29 +103,40 @@ func (r *resource) awaitWritable(v *volume) bool {
 // closeDelay is how long a busy peer may take to notice the last close of its device. DRBD knows at once.
 const closeDelay = 5 * time.Second
 
-// awaitPeerForMount holds a read of mount(8) while a peer is Primary, for at most auto-promote-timeout and
+// awaitPeerForMount holds a read of the process mount while a peer is Primary, for at most auto-promote-timeout and
 // closeDelay. The file system may have been unmounted there a moment ago.
 //
 // With DRBD the kernel's open for writing would wait like this. Here the kernel would find the device
 // read-only, and mount would fail. But mount first reads the device to find the type of the file system,
 // and that read can wait until the device is writable. Other readers do not wait: programs such as blkid
 // and LVM read every device of the machine.
-func (r *resource) awaitPeerForMount(v *volume, write bool) {
-	users := r.n.tracker()
-	peerIsPrimary := func() bool { return r.status().MayRead == state.SSTwoPrimaries }
-	if write || users == nil || r.whyOpensFail() != "" || !users.OpenedBy(int(v.minor), "mount") {
+func (r *resource) awaitPeerForMount(mount int) {
+	r.mu.Lock()
+	hasWaited := r.refusedIO.impatientMount == mount
+	r.mu.Unlock()
+	patience := r.openPatience()
+	if hasWaited || patience == 0 || r.whyOpensFail() != "" {
 		return
 	}
-	patience := r.requestPatience()
-	if patience > 0 {
-		patience += closeDelay
-	}
-	for end := time.Now().Add(patience); peerIsPrimary(); {
+	for end := time.Now().Add(patience + closeDelay); r.status().MayRead == state.SSTwoPrimaries; {
 		if time.Now().After(end) || !r.sleep(r.life, openPause) {
 			r.mu.Lock()
-			r.refusedIO.writerRefusedAt = time.Now() // The next reads of this mount fail at once.
+			r.refusedIO.impatientMount = mount // Its next reads fail at once.
 			r.mu.Unlock()
 			return
 		}
 	}
+}
+
+// mountCommand returns the process id of a mount(8) that has a volume's block device open, or 0.
+func (r *resource) mountCommand(v *volume) int {
+	driver, err := r.n.ensureDriver(r.life)
+	if err != nil || r.n.socketPath(v.minor) != "" {
+		return 0
+	}
+	users := driver.KnownUsers(int(v.minor))
+	if i := slices.IndexFunc(users, openers.IsMountCommand); i >= 0 {
+		return users[i].PID
+	}
+	return 0
 }

@@ -133,6 +133,8 @@ func (r *resource) rebuild(ctx context.Context) (err error) {
 		if !res.Succeeded() {
 			return fmt.Errorf("resume: %v %v", res.Code, res.Info)
 		}
+	} else {
+		r.inheritUsers(ctx)
 	}
 	r.predecessorKeptNoVotes = false
 	for _, c := range r.connections() {

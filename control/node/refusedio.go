@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -16,6 +17,7 @@ type refusedIO struct {
 	lastOpen          lastRefusal
 	lastPeerPromotion lastRefusal
 	writerRefusedAt   time.Time                 // When a request last waited in vain for a promotion.
+	impatientMount    int                       // The process id of the last mount(8) that has waited in vain for a peer.
 	writes            map[uint32]*refusedWrites // It is indexed by volume.
 	blindUntil        map[uint32]time.Duration  // Until when, since boot, a volume may have looked blank; see blindformat.go.
 
@@ -48,6 +50,9 @@ func (r *resource) refuseOpen(who string, write bool, res control.Result) error 
 		what = "promoted"
 	}
 	why := fmt.Sprintf("the resource is Secondary here and can't be %s: %s", what, explainRefusal(res))
+	if res.Code == genl.SSDeviceInUse {
+		why += " (" + cmp.Or(r.describeUsers(), "they are not known by name") + ")"
+	}
 	r.mu.Lock()
 	news := r.refusedIO.lastOpen.isNews(why)
 	r.mu.Unlock()
@@ -63,6 +68,8 @@ func explainRefusal(res control.Result) string {
 		return "a peer is Primary: use it there, or demote that"
 	case genl.SSPrimaryReader, genl.SSCWFailedByPeer:
 		return "a peer refuses, as it does while somebody reads there: see open: in its status"
+	case genl.SSDeviceInUse:
+		return staleUsersMessage
 	case genl.SSNeedConnection:
 		return "a peer that may have newer data is not connected: wait for it, or make sure that it is off and go on alone by urbdadm primary --force"
 	case genl.SSNoUpToDateDisk:

@@ -45,15 +45,17 @@ type resource struct {
 
 	leaveOnce func() error // It is leaveToNextDaemon. A second call waits for the first.
 
-	roleMu    sync.Mutex    // It is held while the role changes; see withRoleLock.
-	isUnseen  atomic.Bool   // Recover is rebuilding the resource, and nothing of it is published meanwhile.
-	reading   atomic.Bool   // The core has been told that applications read.
-	openCount atomic.Uint64 // How many attempts to open have been seen.
+	roleMu        sync.Mutex    // It is held while the role changes; see withRoleLock.
+	isUnseen      atomic.Bool   // Recover is rebuilding the resource, and nothing of it is published meanwhile.
+	reading       atomic.Bool   // The core has been told that applications read.
+	hasStaleUsers atomic.Bool   // What the journal has of Status.HasStaleUsers.
+	openCount     atomic.Uint64 // How many attempts to open have been seen.
 
-	reconcileDue  chan struct{}       // It wakes reconcileLoop.
-	awaitsClose   atomic.Bool         // The openWatcher is to wake reconcileLoop when no device is open.
-	freezers      []*frontend.Freezer // Only the goroutine that has the turn may use this field.
-	deviceTrouble string              // The last error that reconcileDevices has logged. The turn guards it.
+	reconcileDue         chan struct{}       // It wakes reconcileLoop.
+	awaitsClose          atomic.Bool         // The openWatcher is to wake reconcileLoop when no device is open.
+	isPromotingForKernel atomic.Bool         // See promoteForKernel.
+	freezers             []*frontend.Freezer // Only the goroutine that has the turn may use this field.
+	deviceTrouble        string              // The last error that reconcileDevices has logged. The turn guards it.
 
 	journalMu sync.Mutex // It is held while the record is written, renamed or removed.
 

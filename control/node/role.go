@@ -148,6 +148,9 @@ func (r *resource) promote(ctx context.Context, force bool) control.Result {
 	if !was.primary() && !r.isServing() {
 		r.adoptDevices(ctx)
 	}
+	if err := r.releaseStaleUsers(ctx); err != nil {
+		return r.refuseForStaleUsers(err)
+	}
 	made, err := r.prepareDevices(ctx)
 	if err != nil {
 		return noDeviceResult(errors.Join(err, r.tearDownDevices(ctx, made)))

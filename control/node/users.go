@@ -172,6 +172,17 @@ func (w *openWatcher) run(ctx context.Context, n *Node, users *openers.Tracker) 
 	}
 }
 
+// promoteForKernel promotes the resource for a writable mount or mapping, unless that is being tried. Such a user
+// stays although a promotion fails, and may not write for a long time, so each round of the watcher tries again.
+func (r *resource) promoteForKernel(id int) {
+	if r.isPromotingForKernel.CompareAndSwap(false, true) {
+		r.spawn(func() {
+			defer r.isPromotingForKernel.Store(false)
+			r.admitOpener(id, true)
+		})
+	}
+}
+
 // followUses compares two rounds of the watcher. For each new opener of a block device it does what DRBD
 // does during the open.
 func (r *resource) followUses(last, now map[uint32]ublk.Use) {
@@ -179,7 +190,13 @@ func (r *resource) followUses(last, now map[uint32]ublk.Use) {
 	for _, id := range r.deviceIDs() {
 		was, is := last[uint32(id)], now[uint32(id)]
 		open = open || is.Open
-		if was == is || r.n.socketPath(uint32(id)) != "" {
+		if r.n.socketPath(uint32(id)) != "" {
+			continue
+		}
+		if is.KernelWrites && !r.isPrimary() {
+			r.promoteForKernel(id)
+		}
+		if was == is {
 			continue
 		}
 		r.n.publisher.changed(r.name())

@@ -47,6 +47,17 @@ func (j *judge) service() {
 		f := Finding{Kind: IOFails, Level: Warning, Reason: "This node was forced to become Secondary while a volume was in use.",
 			Doing: "The daemon fails all requests of the programs that still have a volume open.",
 			Risk:  "This node should not be promoted until those programs have ended."}
+		advice := "Stop those programs on " + j.Node + ", and unmount the volumes."
+		if who := r.Facts.ThrownOutUsers; who != "" {
+			advice += " " + sentence("These still hold a device: "+who)
+		}
+		f.Advise(advice)
+		j.add(f)
+	}
+	if who := r.Facts.StaleUsers; who != "" {
+		f := Finding{Kind: IOFails, Level: Warning, Reason: sentence("Another node has written while a volume stayed open on this Secondary: " + who),
+			Doing: "The daemon does not promote this node, because a write of those users could undo what the other node has written.",
+			Risk:  "This node cannot take over, and those users keep every other node from being promoted."}
 		f.Advise("Stop those programs on " + j.Node + ", and unmount the volumes.")
 		j.add(f)
 	}

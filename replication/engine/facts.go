@@ -209,9 +209,10 @@ type progress struct {
 	at      int64
 }
 
-// showPeerDevices fills in PeerDeviceStatus.StandsStill and Degraded. Progress is sampled here,
+// showPeerDevices fills in Status.PeerWroteAgo, and PeerDeviceStatus.StandsStill and Degraded. Progress is sampled here,
 // not counted on the path of the data: the node asks for a status regularly while a resync runs.
 func (e *Engine) showPeerDevices(s *replication.Status) {
+	s.PeerWroteAgo = e.now - s.PeerWroteAt
 	for _, v := range e.vols {
 		for i := range s.Conns {
 			for j := range s.Conns[i].Devices {

@@ -106,3 +106,15 @@ func (s *Server) Use() (open, writable bool) {
 	defer s.mu.Unlock()
 	return len(s.clients) > 0, s.written || slices.ContainsFunc(s.clients, func(c *Client) bool { return !c.ReadOnly })
 }
+
+// Admitted returns the clients that have passed the gate. Only they can have seen data.
+func (s *Server) Admitted() (all []Client) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, c := range s.clients {
+		if s.atGate[c] == nil {
+			all = append(all, *c)
+		}
+	}
+	return all
+}

@@ -65,8 +65,6 @@ func isDescriptorOf(fd string, dev uint64) bool {
 	return err == nil && strings.HasPrefix(to, "/dev/") && unix.Stat(fd, &st) == nil && st.Mode&unix.S_IFMT == unix.S_IFBLK && st.Rdev == dev
 }
 
-func numbers(dev uint64) string { return fmt.Sprintf("%d:%d", unix.Major(dev), unix.Minor(dev)) }
-
 // lookAtUsers brings holders and writable up to date, except for mounts.
 func (d *disk) lookAtUsers() {
 	d.holders, d.descriptor, d.writable = nil, false, false
@@ -79,10 +77,14 @@ func (d *disk) lookAtUsers() {
 		}
 	}
 	slices.SortFunc(d.holders, func(a, b ublk.Holder) int { return a.PID - b.PID })
-	stacked, _ := os.ReadDir("/sys/dev/block/" + numbers(d.dev) + "/holders") // the disk may be gone
-	for _, above := range stacked {
-		d.holders = append(d.holders, ublk.Holder{Comm: above.Name(), How: "holder"})
-	}
+	d.holders = append(d.holders, ublk.Stacked(d.dev)...)
+}
+
+// use says how the disk was used at the last look.
+func (d *disk) use() ublk.Use {
+	writes := func(h ublk.Holder) bool { return h.Writes }
+	return ublk.Use{Open: d.hasKnownUser() || d.open, Descriptor: d.descriptor, Writable: d.writable,
+		KernelWrites: slices.ContainsFunc(d.holders, writes) || slices.ContainsFunc(d.mounts, writes) || slices.ContainsFunc(d.searched, writes)}
 }
 
 // hasKnownUser tells whether the disk had a user that needs no inquiry at the last look.
@@ -96,18 +98,11 @@ func (d *disk) knownUsers() []ublk.Holder {
 			users[i].Comm = process.Name
 		}
 	}
-	for _, where := range d.mounts {
-		users = append(users, ublk.Holder{Comm: "mount", How: "mounted on " + where, Mount: where})
-	}
-	return users
+	return append(users, d.mounts...)
 }
 
-func isProbe(h ublk.Holder) bool { return slices.Contains(probes, h.Comm) }
+// IsProbe reports whether a holder is a program that opens every disk for a moment, and never writes.
+func IsProbe(h ublk.Holder) bool { return slices.Contains(probes, h.Comm) }
 
-// OpenedBy reports whether a process with that name had a descriptor of the disk at the last call of Uses.
-func (t *Tracker) OpenedBy(id int, name string) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	d := t.disks[id]
-	return d != nil && slices.ContainsFunc(d.holders, func(h ublk.Holder) bool { return h.PID != 0 && h.Comm == name })
-}
+// IsMountCommand reports whether a holder is mount(8), while it looks for the type of the file system.
+func IsMountCommand(h ublk.Holder) bool { return h.Comm == "mount" && h.How == "open" }

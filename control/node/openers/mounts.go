@@ -1,10 +1,10 @@
 package openers
 
 import (
-	"fmt"
-
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/ublk"
 )
 
 // This file finds where block devices are mounted.
@@ -17,11 +17,11 @@ const mountInfo = "/proc/self/mountinfo"
 type mountTable struct {
 	watching bool
 	watch    int // A descriptor of mountInfo. It is no os.File, because Go's poller would take its events away.
-	byDevice map[string][]string
+	byDevice map[uint64][]ublk.Holder
 }
 
-// points returns where block devices are mounted, by "major:minor". The caller must not change the result.
-func (m *mountTable) points() map[string][]string {
+// points returns the mounts of block devices, by the number of the device. The caller must not change the result.
+func (m *mountTable) points() map[uint64][]ublk.Holder {
 	if m.isUnchanged() {
 		return m.byDevice
 	}
@@ -29,11 +29,11 @@ func (m *mountTable) points() map[string][]string {
 	if err != nil {
 		m.close() // The next call tries again.
 	}
-	m.byDevice = map[string][]string{}
+	m.byDevice = map[uint64][]ublk.Holder{}
 	for _, mount := range all {
-		if mount.Major != 0 {
-			device := fmt.Sprintf("%d:%d", mount.Major, mount.Minor)
-			m.byDevice[device] = append(m.byDevice[device], mount.Mountpoint)
+		if device := ublk.MountedDevice(mount, ""); device != 0 {
+			m.byDevice[device] = append(m.byDevice[device],
+				ublk.Holder{Comm: "mount", How: "mounted on " + mount.Mountpoint, Mount: mount.Mountpoint, Writes: ublk.MountWrites(mount)})
 		}
 	}
 	return m.byDevice

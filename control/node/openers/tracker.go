@@ -43,7 +43,8 @@ type disk struct {
 
 	openers              map[int]*opener // By pid.
 	holders              []ublk.Holder   // Openers and stacked devices, at the last look.
-	mounts               []string
+	mounts               []ublk.Holder
+	searched             []ublk.Holder // The mounts of other namespaces and the users of partitions, at the last inquiry on a Secondary.
 	descriptor, writable bool
 
 	inquiry *inquiry  // The one that runs.
@@ -162,7 +163,7 @@ func (t *Tracker) Uses(ids []int) map[int]ublk.Use {
 		if !d.hasKnownUser() && t.isDoubtful(d) {
 			t.inquire(d)
 		}
-		uses[id] = ublk.Use{Open: d.hasKnownUser() || d.open, Descriptor: d.descriptor, Writable: d.writable}
+		uses[id] = d.use()
 	}
 	return uses
 }
@@ -212,8 +213,12 @@ func (t *Tracker) look(ids []int) map[int]*disk {
 	}
 	points := t.mounts.points()
 	for _, d := range t.disks {
-		d.mounts = points[numbers(d.dev)]
-		d.unsure = d.unsure || d.hasKnownUser() // when he has gone, somebody else may be left
+		d.mounts = points[d.dev]
+		if d.hasKnownUser() {
+			// When that user has gone, somebody else may be left. Its own close may take a moment, so the inquiries
+			// begin in quick succession, however long the disk has been open.
+			d.unsure, d.opened, d.searched = true, time.Now(), nil
+		}
 	}
 	t.countReferences()
 	return there
@@ -279,10 +284,11 @@ func (t *Tracker) isDoubtful(d *disk) bool {
 // openFor is how long the answer "open" is believed. A close is reported before it has written the
 // page cache out, so a disk that was found open only just now is asked about again soon.
 func (t *Tracker) openFor(d *disk) time.Duration {
+	pause := max(d.since.Sub(d.opened), 0) + pollPause
 	if t.references == "" {
-		return min(d.since.Sub(d.opened)+pollPause, openBelieved)
+		return min(pause, openBelieved)
 	}
-	return min(d.since.Sub(d.opened)+pollPause, believed)
+	return min(pause, believed)
 }
 
 // inquire starts an inquiry unless one runs, or none can be made now. The caller holds mu.
@@ -315,6 +321,7 @@ func (t *Tracker) inquire(d *disk) {
 			s.end()
 		}
 		uncount()
+		t.search(d, q)
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		d.inquiry = nil
@@ -327,13 +334,31 @@ func (t *Tracker) inquire(d *disk) {
 	}()
 }
 
+// search looks for the mount or the stacked device that an inquiry has found open. Only a Secondary needs to know, because
+// a user that may write has to promote it.
+func (t *Tracker) search(d *disk, q *inquiry) {
+	t.mu.Lock()
+	isOpen := d.open
+	t.mu.Unlock()
+	var found []ublk.Holder
+	if isOpen && q.trap.isOnSecondary() {
+		found, _ = ublk.KernelHolders(d.path) // The disk may be gone.
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	was := d.use()
+	if d.searched = found; d.use() != was {
+		t.stir()
+	}
+}
+
 // isProbed reports whether a probe is known to have a disk open.
 func (t *Tracker) isProbed(d *disk) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.takeEvents()
 	d.lookAtUsers()
-	return slices.ContainsFunc(d.knownUsers(), isProbe)
+	return slices.ContainsFunc(d.knownUsers(), IsProbe)
 }
 
 // note takes an answer of an inquiry.
@@ -345,6 +370,9 @@ func (t *Tracker) note(d *disk, q *inquiry, open bool, since time.Time, failure 
 		t.stir()
 	}
 	d.open, d.since, d.failure = open, since, failure
+	if !open {
+		d.searched = nil
+	}
 	if !isClosed(q.answered) {
 		close(q.answered)
 	}

@@ -88,6 +88,11 @@ func (t *Tracker) ForgetFileSystems(ids []int) {
 	}
 }
 
+// isOnSecondary reports whether the engine runs, and its node is not Primary.
+func (t *Trap) isOnSecondary() (is bool) {
+	return t.engine.OnThread(func(s *replication.Status) { is = s.Role != state.Primary }) == nil && is
+}
+
 // expect has the Trap catch the next read ahead of the page at an offset. It fails if no engine
 // would answer that read.
 func (t *Trap) expect(offset int64) (*marker, error) {

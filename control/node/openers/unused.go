@@ -70,7 +70,7 @@ func (t *Tracker) check(id int, begin time.Time) (wait <-chan struct{}, patience
 	}
 	if users := d.knownUsers(); len(users) > 0 {
 		patience = probePatience
-		if slices.ContainsFunc(users, func(u ublk.Holder) bool { return !isProbe(u) }) {
+		if slices.ContainsFunc(users, func(u ublk.Holder) bool { return !IsProbe(u) }) {
 			patience = userPatience
 		}
 		return nil, patience, &ublk.BusyError{Path: d.path, Holders: users}
@@ -91,7 +91,25 @@ func (t *Tracker) check(id int, begin time.Time) (wait <-chan struct{}, patience
 	case d.failure != nil:
 		return nil, probePatience, inDoubt(d.path, d.failure)
 	}
-	return nil, userPatience, &ublk.BusyError{Path: d.path, Holders: []ublk.Holder{Unnamed}}
+	return nil, userPatience, &ublk.BusyError{Path: d.path, Holders: d.hiddenUsers()}
+}
+
+// hiddenUsers names the users that an inquiry has found, as far as that is possible. The caller holds mu.
+func (d *disk) hiddenUsers() []ublk.Holder {
+	if len(d.searched) > 0 {
+		return slices.Clone(d.searched)
+	}
+	return []ublk.Holder{Unnamed}
+}
+
+// HiddenUsers returns the users of a disk that only the last inquiry has shown.
+func (t *Tracker) HiddenUsers(id int) []ublk.Holder {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if d := t.disks[id]; d != nil && d.open {
+		return d.hiddenUsers()
+	}
+	return nil
 }
 
 func inDoubt(path string, why error) error {

@@ -48,6 +48,11 @@ type Driver interface {
 	Idle(ctx context.Context, id int, patience time.Duration) error
 	// Uses says how devices are used, as far as that is known without waiting for the kernel.
 	Uses(ids []int) map[int]ublk.Use
+	// KnownUsers returns the users of a device that are known without a search. For a socket those are the clients that have
+	// been admitted.
+	KnownUsers(id int) []ublk.Holder
+	// FindUsers is like KnownUsers, but searches all processes and the kernel's lists. It needs no request of the device.
+	FindUsers(ctx context.Context, id int) ([]ublk.Holder, error)
 	// SetReadOnly makes a device read-only or writable, and drops the clean pages of its page cache.
 	SetReadOnly(ctx context.Context, id int, readOnly bool) error
 	IsReadOnly(id int) bool

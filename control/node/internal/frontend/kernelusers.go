@@ -3,13 +3,33 @@ package frontend
 import (
 	"context"
 	"errors"
+	"os"
+	"slices"
 	"time"
 
 	"github.com/urbd/urbd/control/node/openers"
+	"github.com/urbd/urbd/internal/proc/procfs"
 	"github.com/urbd/urbd/ublk"
 )
 
 func (k *kernel) Uses(ids []int) map[int]ublk.Use { return k.users.Uses(ids) }
+
+func (k *kernel) KnownUsers(id int) []ublk.Holder { return k.users.KnownUsers(id) }
+
+// searchPatience is how long the search for the users of a device may take.
+const searchPatience = 10 * time.Second
+
+func (k *kernel) FindUsers(ctx context.Context, id int) ([]ublk.Holder, error) {
+	err := k.runHelper(ctx, "search-disk", id, searchPatience)
+	busy, ok := errors.AsType[*ublk.BusyError](err)
+	if !ok {
+		return nil, err
+	}
+	return slices.DeleteFunc(busy.Holders, func(h ublk.Holder) bool { // The daemon's children are its helpers.
+		process, _ := procfs.ProcessOf(h.PID)
+		return h.How == "open" && process.Parent == os.Getpid()
+	}), nil
+}
 
 func (k *kernel) Unused(ctx context.Context, id int) error { return k.users.Unused(ctx, id) }
 

@@ -106,6 +106,12 @@ func (m *mixed) Close() error { return errors.Join(m.sockets.Close(), m.kernel.C
 
 func (m *mixed) Unused(ctx context.Context, id int) error { return m.driverOf(id).Unused(ctx, id) }
 
+func (m *mixed) KnownUsers(id int) []ublk.Holder { return m.driverOf(id).KnownUsers(id) }
+
+func (m *mixed) FindUsers(ctx context.Context, id int) ([]ublk.Holder, error) {
+	return m.driverOf(id).FindUsers(ctx, id)
+}
+
 func (m *mixed) Idle(ctx context.Context, id int, patience time.Duration) error {
 	return m.driverOf(id).Idle(ctx, id, patience)
 }

@@ -317,11 +317,25 @@ func (s *Sockets) Claim(ctx context.Context, id int, _ time.Duration) (func() er
 	if len(users) == 0 {
 		return func() error { release(); return nil }, nil
 	}
-	busy := &ublk.BusyError{Path: s.Path(id)}
-	for _, u := range users {
-		busy.Holders = append(busy.Holders, ublk.Holder{PID: u.PID, Comm: u.Name, How: "open", Since: u.Since})
+	return nil, &ublk.BusyError{Path: s.Path(id), Holders: holders(users)}
+}
+
+func holders(clients []nbd.Client) (all []ublk.Holder) {
+	for _, c := range clients {
+		all = append(all, ublk.Holder{PID: c.PID, Comm: c.Name, How: "open", Since: c.Since})
 	}
-	return nil, busy
+	return all
+}
+
+func (s *Sockets) KnownUsers(id int) []ublk.Holder {
+	if server := s.Server(id); server != nil {
+		return holders(server.Admitted())
+	}
+	return nil
+}
+
+func (s *Sockets) FindUsers(_ context.Context, id int) ([]ublk.Holder, error) {
+	return s.KnownUsers(id), nil
 }
 
 // Close leaves the devices to the next daemon.

@@ -11,9 +11,9 @@ func TestWrite_FileSystemsFailOver(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := newPair(t, resource{sizeMB: 320, modules: []string{"ext4", "xfs"}}) // the least that xfs takes
+	c := newPair(t, resource{sizeMB: 320, modules: []string{"ext4", "xfs", "btrfs"}}) // the least that xfs takes
 	from, to := c.a, c.b
-	for fs, check := range map[string]string{"ext4": "e2fsck -fn ", "xfs": "xfs_repair -n "} {
+	for fs, check := range map[string]string{"ext4": "e2fsck -fn ", "xfs": "xfs_repair -n ", "btrfs": "btrfs check "} {
 		from.adm("primary", "r0")
 		from.Shell("wipefs -qa " + from.dev(0) + "; mkfs." + fs + " -q " + from.dev(0) + "; mkdir -p /mnt; mount " + from.dev(0) +
 			" /mnt; cp -r " + tree + " /mnt/tree; sync; rm -r /mnt/tree/config; cp -r " + tree + "/config /mnt/tree; umount /mnt")
