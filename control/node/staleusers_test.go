@@ -1,11 +1,15 @@
 package node
 
 import (
+	"bufio"
 	"bytes"
+	"io"
+	"os/exec"
 	"strings"
 	"testing"
 
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/transport/tcp/tcptest"
 	"github.com/urbd/urbd/ublk"
 )
 
@@ -102,4 +106,44 @@ func TestStaleUser(t *testing.T) {
 			must(t, "primary after the last close", a.Primary(ctx, "r", false))
 		})
 	}
+}
+
+// A client that reads a socket while the peer writes keeps every writer out. The next writer is served as soon as it has gone.
+func TestStaleClient(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	a, b := newTestNode(t, 0), newTestNode(t, 1)
+	a.sockets, a.cfg.testDriver = true, a.openSockets
+	pa, pb := tcptest.Addr(t), tcptest.Addr(t)
+	a.up(pa, pb)
+	b.up(pb, pa)
+	a.await("connection", established)
+	b.await("connection", established)
+	must(t, "new-current-uuid", a.NewCurrentUUID(ctx, 100, genl.NewCUUIDParms{ClearBitmap: true}))
+	a.await("UpToDate", upToDate)
+	b.await("UpToDate", upToDate)
+
+	socket := "?socket=" + a.Node.sockets().Path(100)
+	reader := exec.CommandContext(ctx, "qemu-io", "-r", "-f", "raw", "nbd+unix:///read-only"+socket)
+	commands, err := reader.StdinPipe()
+	answers, err2 := reader.StdoutPipe()
+	noError(t, err, err2, reader.Start())
+	_, err = io.WriteString(commands, "read 0 4k\n")
+	line, err2 := bufio.NewReader(answers).ReadString('\n')
+	if noError(t, err, err2); !strings.Contains(line, "read 4096/4096") {
+		t.Fatalf("the reader says %q", line)
+	}
+
+	must(t, "disconnect", b.Disconnect(ctx, b.peer(), true))
+	must(t, "primary", b.Primary(ctx, "r", true))
+	noError(t, b.live(101).queue.Write(0, bytes.Repeat([]byte{7}, 4096), true))
+	must(t, "secondary", b.Secondary(ctx, "r", false))
+	must(t, "connect", b.Connect(ctx, b.peer(), genl.ConnectParms{}))
+	a.await("the peer", bothSecondary)
+	said, err := exec.Command("qemu-io", "-f", "raw", "-c", "write 0 4k", "nbd+unix:///"+socket).CombinedOutput()
+	if err == nil || !bytes.Contains(said, []byte("another node has written")) || !bytes.Contains(said, []byte("opened by qemu-io")) {
+		t.Errorf("a writer beside the stale client: %v, %s", err, said)
+	}
+	noError(t, commands.Close(), reader.Wait())
+	a.qemu("read -P 7 0 4k", "write 0 4k")
 }

@@ -83,7 +83,7 @@ func TestOpen_StaleMapping(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.a.is("Secondary")
-	c.writeBehindItsBack("yes b | dd of=" + c.b.dev(0) + " bs=4k count=1 iflag=fullblock conv=fsync status=none")
+	c.writeBehindItsBack("echo peer | dd of=" + c.b.dev(0) + " conv=fsync status=none")
 	c.a.daemon.Kill()
 	c.a.start()
 	c.inSync()
@@ -98,7 +98,7 @@ func TestOpen_StaleMapping(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.a.adm("primary", "r0")
-	if got := c.a.Shell("dd if=" + c.a.dev(0) + " bs=4k count=1 status=none"); !strings.HasPrefix(got, "b\nb\n") {
+	if got := c.a.Shell("dd if=" + c.a.dev(0) + " bs=4k count=1 status=none"); !strings.HasPrefix(got, "peer") {
 		t.Errorf("the peer's write is gone: %.8q", got)
 	}
 }
