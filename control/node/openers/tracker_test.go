@@ -97,18 +97,24 @@ func TestKnownMount(t *testing.T) {
 			t.Fatalf("%v: %v: %s", args, err, out)
 		}
 	}
-	expectMounts := func(want ...string) {
+	expectMounts := func(writes bool, want ...string) {
 		t.Helper()
 		for range 2 { // The second look goes by what the first has read.
-			if tracker.Uses([]int{0}); !slices.Equal(tracker.disks[0].mounts, want) {
-				t.Errorf("the disk is mounted at %q, want %q", tracker.disks[0].mounts, want)
+			use := tracker.Uses([]int{0})[0]
+			if got := tracker.disks[0].mounts; !slices.EqualFunc(got, want, func(h ublk.Holder, dir string) bool { return h.Mount == dir }) {
+				t.Errorf("the disk has the mounts %v, want %q", got, want)
+			}
+			if use.KernelWrites != writes {
+				t.Errorf("the disk's use is %+v, and the mount writes: %v", use, writes)
 			}
 		}
 	}
 	run("mkfs.ext4", "-q", "-O", "^has_journal", dev)
-	expectMounts()
-	run("mount", dev, dir)
-	expectMounts(dir)
+	expectMounts(false)
+	run("mount", "-o", "ro", dev, dir)
+	expectMounts(false, dir)
+	run("mount", "-o", "remount,rw", dir)
+	expectMounts(true, dir)
 	run("umount", dir)
-	expectMounts()
+	expectMounts(false)
 }
