@@ -60,7 +60,8 @@ var (
 	Service = add(Row{Root: Etc, Pattern: "NAME.service.json", AtRename: Blocks,
 		Steps: "Run 'urbdadm service OLD remove', rename the resource on all nodes, and repeat 'urbdadm service' for NEW with the options in that file"})
 	Schedule = add(Row{Root: Etc, Pattern: "NAME.backup.json", AtRename: Blocks,
-		Steps: "Run 'urbdadm backup OLD --every off', rename the resource on all nodes, and repeat 'urbdadm backup --every' for NEW with the same folder"})
+		Steps: "Run 'urbdadm backup OLD --every off', make one more backup to its folder, rename the resource on all nodes, " +
+			"and repeat 'urbdadm backup --every' for NEW with that folder"})
 	_ = add(Row{Root: Etc, Pattern: "KEY.res"})
 
 	_ = add(Row{Root: Units, Pattern: "KEY.wants/urbd@NAME.service", AtRename: Stays,
