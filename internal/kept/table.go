@@ -74,19 +74,21 @@ var (
 
 // These files of a resource last until a reboot.
 var (
-	Journal      = add(Row{Root: Run, Pattern: "res/NAME.json"})
-	_            = add(Row{Root: Run, Pattern: "res/NAME.garbled", AtEnd: Removed})
-	_            = add(Row{Root: Run, Pattern: "notes/.NAME.json"}) // The journal's second copy.
-	Notebook     = add(Row{Root: Run, Pattern: "notes/NAME"})
-	Minor        = add(Row{Root: Run, Pattern: "minors/MINOR"})
-	Changes      = add(Row{Root: Run, Pattern: "minors/MINOR.changes"})
-	Udev         = add(Row{Root: Run, Pattern: "dev/ublkbMINOR"})
-	_            = add(Row{Root: Run, Pattern: "nbd/MINOR.sock"})
-	_            = add(Row{Root: Run, Pattern: "nbd/by-res/NAME"})
-	ConfigLink   = add(Row{Root: Run, Pattern: "drbd-resource-NAME.conf", AtRename: Follows, AtEnd: Removed})
-	MinorLink    = add(Row{Root: Run, Pattern: "drbd-minor-MINOR.conf", AtEnd: Removed})
-	Handlers     = add(Row{Root: Run, Pattern: "handlers/NAME.json", AtRename: Follows, AtEnd: Removed})
-	RepairLock   = add(Row{Root: Run, Pattern: "split-brain-NAME.lock", AtEnd: Removed})
+	Journal    = add(Row{Root: Run, Pattern: "res/NAME.json"})
+	_          = add(Row{Root: Run, Pattern: "res/NAME.garbled", AtEnd: Removed})
+	_          = add(Row{Root: Run, Pattern: "notes/.NAME.json"}) // The journal's second copy.
+	Notebook   = add(Row{Root: Run, Pattern: "notes/NAME"})
+	Minor      = add(Row{Root: Run, Pattern: "minors/MINOR"})
+	Changes    = add(Row{Root: Run, Pattern: "minors/MINOR.changes"})
+	Udev       = add(Row{Root: Run, Pattern: "dev/ublkbMINOR"})
+	_          = add(Row{Root: Run, Pattern: "nbd/MINOR.sock"})
+	_          = add(Row{Root: Run, Pattern: "nbd/by-res/NAME"})
+	ConfigLink = add(Row{Root: Run, Pattern: "drbd-resource-NAME.conf", AtRename: Follows, AtEnd: Removed})
+	MinorLink  = add(Row{Root: Run, Pattern: "drbd-minor-MINOR.conf", AtEnd: Removed})
+	Handlers   = add(Row{Root: Run, Pattern: "handlers/NAME.json", AtRename: Follows, AtEnd: Removed})
+	RepairLock = add(Row{Root: Run, Pattern: "split-brain-NAME.lock", AtEnd: Removed})
+	RepairHold = add(Row{Root: Run, Pattern: "split-brain-NAME.lock.held-VOLUME", AtRename: Blocks, AtEnd: Removed,
+		Steps: "Let 'urbdadm split-brain OLD --keep' come to its end first. If no repair runs or is to be repeated, remove that file"})
 	Promoter     = add(Row{Root: Run, Pattern: "service/NAME", AtEnd: Removed})
 	BackupStatus = add(Row{Root: Run, Pattern: "backup/NAME.json", AtEnd: Removed})
 	ChangeLock   = add(Row{Root: Run, Pattern: "../urbd-change.NAME.lock"}) // To remove a lock that is held would let a second command in.

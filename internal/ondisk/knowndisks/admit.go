@@ -141,6 +141,9 @@ func (b *Book) Admit(c *Candidate) (*Admission, error) {
 	// A clone gets a stamp of its own. So do meta data above another data disk: if the note cannot be rewritten,
 	// the old one must not refuse that disk later.
 	hasOtherData := j.previous != nil && now.External && j.previous.Data.compare(now.Data) == different
+	if wasAccepted && j.previous != nil { // They are the same meta data, and the record of a restore knows them by their stamp.
+		now.Stamp, wasAccepted = j.previous.Stamp, false
+	}
 	if now.Stamp == 0 || wasAccepted || stampIsShared || hasOtherData {
 		now.Stamp = newStamp()
 	}

@@ -151,8 +151,10 @@ func TestDestroy(t *testing.T) {
 	const rest = "# mine\nglobal { usage-count no; }\n"
 	put(t, beta, "/etc/urbd.conf", rest+w.fileOf(beta), 0o640)
 	beta.Shell("rm -r /etc/urbd.d; chmod 640 /etc/urbd.conf")
+	put(t, gamma, "/var/lib/urbd/scrub/demo/1.1.2.blocks", "saved", 0o600)
 	expectText(t, gamma.Fails(withBreak(t, gamma, 3, "destroy demo --yes")...).Stderr, "repeat the same command here")
-	w.on("gamma", "echo demo | urbdadm destroy demo")
+	expectText(t, w.on("gamma", "echo demo | urbdadm destroy demo"), "gamma still has blocks of the volume in /var/lib/urbd/scrub/demo~")
+	gamma.Shell("grep saved /var/lib/urbd/scrub/demo~*/1.1.2.blocks")
 	expectText(t, beta.Shell("cat /etc/urbd.conf; stat -c %a /etc/urbd.conf; ! urbdadm dump demo; rm /etc/urbd.conf"), rest, "640")
 	w.Each(w.expectClean)
 	for _, n := range w.Nodes[:2] {
