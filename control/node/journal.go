@@ -1,13 +1,12 @@
 package node
 
 import (
-	"errors"
 	"maps"
-	"os"
 	"slices"
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/node/internal/journal"
+	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/health/logbook"
 	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/proc/procfs"
@@ -138,8 +137,8 @@ func (r *resource) journalWithoutTurn() {
 func (r *resource) removeRecord() {
 	r.journalMu.Lock()
 	defer r.journalMu.Unlock()
-	for _, err := range []error{journal.Remove(r.journalFile()), os.Remove(r.notebookFile())} {
-		if err != nil && !errors.Is(err, os.ErrNotExist) {
+	for _, err := range []error{journal.Remove(r.journalFile()), atomicfile.RemoveVolatile(r.notebookFile())} {
+		if err != nil {
 			r.log.Warn().EmbedObject(failedJournal).Err(err).Msg("journal")
 		}
 	}

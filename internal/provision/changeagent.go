@@ -11,13 +11,12 @@ import (
 	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/netlink"
 	"github.com/urbd/urbd/internal/backup/farcopy"
 	"github.com/urbd/urbd/internal/backup/repeater"
+	"github.com/urbd/urbd/internal/filelock"
 	"github.com/urbd/urbd/internal/folders"
 	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/proc/systemd"
@@ -150,7 +149,7 @@ func (a *agent) takeLock() (err error) {
 		return err
 	}
 	for deadline := time.Now().Add(lockLimit); ; time.Sleep(50 * time.Millisecond) {
-		if err := unix.Flock(int(a.lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); !errors.Is(err, unix.EWOULDBLOCK) {
+		if err := filelock.Try(a.lock); !errors.Is(err, filelock.ErrHeld) {
 			return err
 		}
 		if time.Now().After(deadline) {

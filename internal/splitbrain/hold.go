@@ -7,8 +7,8 @@ import (
 	"math"
 	"os"
 
-	"golang.org/x/sys/unix"
-
+	"github.com/urbd/urbd/internal/atomicfile"
+	"github.com/urbd/urbd/internal/filelock"
 	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/stored"
 )
@@ -25,17 +25,14 @@ type progress struct {
 }
 
 type hold struct {
-	lock *os.File
+	lock             *os.File
+	runDir, resource string
 }
 
 var lockFile = stored.Kind{IsPrivate: true, IsVolatile: true, Next: "Remove it, and repeat the command"}
 
 // lockPath returns the file of the lock. While it exists, the daemon runs urbdadm before each resync.
 func lockPath(runDir, resource string) string { return kept.RepairLock.Path(runDir, resource) }
-
-func heldPath(lock string, volume int) string { return fmt.Sprintf("%s.held-%d", lock, volume) }
-
-func wholeFile() *unix.Flock_t { return &unix.Flock_t{Type: unix.F_WRLCK} }
 
 func takeHold(runDir, resource string) (*hold, error) {
 	f, err := lockFile.Open(lockPath(runDir, resource), os.O_RDWR|os.O_CREATE, 0o600)
@@ -44,12 +41,14 @@ func takeHold(runDir, resource string) (*hold, error) {
 	} else if err != nil {
 		return nil, fmt.Errorf("%w; a repair needs root", err)
 	}
-	if err := unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, wholeFile()); err != nil {
+	if err := filelock.Claim(f); err != nil {
 		f.Close()
 		return nil, fmt.Errorf("another repair of %s is running on this node (%w): wait for it, or end it", resource, err)
 	}
-	return &hold{f}, nil
+	return &hold{f, runDir, resource}, nil
 }
+
+func (h *hold) heldPath(volume int) string { return kept.RepairHold.Path(h.runDir, h.resource, volume) }
 
 // earlier returns what an interrupted repair has noted; nothing if there was none.
 func (h *hold) earlier() (p progress) {
@@ -69,21 +68,18 @@ func (h *hold) note(p progress) error {
 
 // holdBack has the handler refuse the resync of a volume.
 func (h *hold) holdBack(volume int) error {
-	return lockFile.WriteBytes(heldPath(h.lock.Name(), volume), nil)
+	return lockFile.WriteBytes(h.heldPath(volume), nil)
 }
 
 // refused reports whether the handler has done so.
 func (h *hold) refused(volume int) bool {
-	text, _ := lockFile.ReadBytes(heldPath(h.lock.Name(), volume))
+	text, _ := lockFile.ReadBytes(h.heldPath(volume))
 	return len(text) > 0
 }
 
 // release lets the resync of a volume begin.
 func (h *hold) release(volume int) error {
-	if err := os.Remove(heldPath(h.lock.Name(), volume)); !errors.Is(err, os.ErrNotExist) {
-		return err
-	}
-	return nil
+	return atomicfile.RemoveVolatile(h.heldPath(volume))
 }
 
 // Holds reports whether a running repair has yet to save blocks of a volume, and tells the
@@ -94,11 +90,10 @@ func Holds(runDir, resource string, volume int) bool {
 		return false
 	}
 	defer f.Close()
-	lock := wholeFile()
-	if err := unix.FcntlFlock(f.Fd(), unix.F_OFD_GETLK, lock); err != nil || lock.Type == unix.F_UNLCK {
+	if !filelock.IsClaimed(f) {
 		return false
 	}
-	held, err := lockFile.Open(heldPath(f.Name(), volume), os.O_WRONLY, 0)
+	held, err := lockFile.Open(kept.RepairHold.Path(runDir, resource, volume), os.O_WRONLY, 0)
 	if err != nil {
 		return false
 	}

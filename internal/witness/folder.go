@@ -11,9 +11,8 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/urbd/urbd/internal/atomicfile"
+	"github.com/urbd/urbd/internal/filelock"
 	"github.com/urbd/urbd/internal/stored"
 	"github.com/urbd/urbd/internal/witness/link"
 )
@@ -120,7 +119,7 @@ func (f Folder) create() error {
 }
 
 // lock makes the folder, and takes the lock of that name until the file is closed.
-func (f Folder) lock(name string, how int) (*os.File, error) {
+func (f Folder) lock(name string, take func(*os.File) error) (*os.File, error) {
 	if err := f.create(); err != nil {
 		return nil, err
 	}
@@ -128,18 +127,15 @@ func (f Folder) lock(name string, how int) (*os.File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w. Name a folder in which you may write, with --state", err)
 	}
-	for err = unix.EINTR; err == unix.EINTR; {
-		err = unix.Flock(int(file.Fd()), how)
-	}
-	if err != nil {
-		return nil, errors.Join(&fs.PathError{Op: "lock", Path: file.Name(), Err: err}, file.Close())
+	if err := take(file); err != nil {
+		return nil, errors.Join(err, file.Close())
 	}
 	return file, nil
 }
 
 // changeSites lets change edit the list, while no other command can.
 func (f Folder) changeSites(change func([]siteEntry) ([]siteEntry, error)) error {
-	lock, err := f.lock("sites.lock", unix.LOCK_EX)
+	lock, err := f.lock("sites.lock", filelock.Wait)
 	if err != nil {
 		return err
 	}

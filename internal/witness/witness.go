@@ -16,6 +16,7 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/sys/unix"
 
+	"github.com/urbd/urbd/internal/filelock"
 	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/internal/witness/link"
 )
@@ -51,8 +52,8 @@ type Witness struct {
 // Open takes the folder, which no other witness may use meanwhile, and reads it.
 func Open(c Config) (*Witness, error) {
 	c.SiteLimit = cmp.Or(c.SiteLimit, DefaultSiteLimit)
-	lock, err := c.Folder.lock("witness.lock", unix.LOCK_EX|unix.LOCK_NB)
-	if errors.Is(err, unix.EWOULDBLOCK) {
+	lock, err := c.Folder.lock("witness.lock", filelock.Try)
+	if errors.Is(err, filelock.ErrHeld) {
 		return nil, fmt.Errorf("another witness runs with the folder %s. One witness serves all sites, and 'urbd witness token SITE' adds one", c.Folder)
 	} else if err != nil {
 		return nil, err

@@ -31,6 +31,7 @@ var rules = []rule{
 	{dir: "internal/stored"},
 	{dir: "internal/unixsock", allow: []string{unix}},
 	{dir: "internal/proc/procfs"},
+	{dir: "internal/filelock", allow: []string{unix}},
 	{dir: "internal/folders"},
 	{dir: "internal/kept", allow: []string{unix}},
 	{dir: "internal/pause"},
@@ -146,7 +147,7 @@ const (
 // chores are at the bottom of the table: each does one thing that many packages need, and every package that is
 // not pure may import them.
 var chores = []string{
-	"internal/atomicfile", "internal/folders", "internal/kept", "internal/jsonform", "internal/pattern", "internal/pause", "internal/proc/procfs", "internal/prose",
+	"internal/atomicfile", "internal/filelock", "internal/folders", "internal/kept", "internal/jsonform", "internal/pattern", "internal/pause", "internal/proc/procfs", "internal/prose",
 	"internal/release", "internal/stored", "internal/textfile", "internal/unixsock",
 }
 

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/internal/filelock"
 )
 
 // Op is a kind of Change.
@@ -213,8 +215,7 @@ func (f *File) WriteBack() { _ = unix.Fadvise(int(f.file.Fd()), 0, 0, unix.FADV_
 
 // IsLocked reports whether somebody else is known to have locked the file. It takes no lock itself.
 func (f *File) IsLocked() bool {
-	lock := unix.Flock_t{Type: unix.F_WRLCK}
-	return unix.FcntlFlock(f.file.Fd(), unix.F_OFD_GETLK, &lock) == nil && lock.Type != unix.F_UNLCK
+	return filelock.IsClaimed(f.file)
 }
 
 // TryLock locks the file until it is closed, and reports whether it could. QEMU locks some bytes from 100 on in an image that it

@@ -19,6 +19,7 @@ import (
 	"github.com/urbd/urbd/internal/backup/folder"
 	"github.com/urbd/urbd/internal/backup/unfinished"
 	"github.com/urbd/urbd/internal/cli/terminal"
+	"github.com/urbd/urbd/internal/filelock"
 	"github.com/urbd/urbd/internal/view"
 	"github.com/urbd/urbd/replication/md"
 )
@@ -159,7 +160,7 @@ func removePartial(path string) error {
 		return err
 	}
 	defer f.Close()
-	if errors.Is(unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB), unix.EWOULDBLOCK) {
+	if errors.Is(filelock.Try(f), filelock.ErrHeld) {
 		return fmt.Errorf("another restore is writing %s. Wait for its end, or interrupt it", path)
 	}
 	return os.Remove(f.Name())
@@ -199,7 +200,7 @@ func newFile(path string, size int64, replaced fs.FileInfo) (Target, error) {
 	if err != nil {
 		return nil, err
 	}
-	_ = unix.Flock(int(f.Fd()), unix.LOCK_EX) // Some file systems have no locks.
+	_ = filelock.Wait(f) // Some file systems have no locks.
 	t := &file{f, path}
 	if err = f.Truncate(size); err == nil && replaced != nil {
 		owner := replaced.Sys().(*syscall.Stat_t)

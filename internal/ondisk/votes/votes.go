@@ -30,6 +30,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/internal/atomicfile"
+	"github.com/urbd/urbd/internal/filelock"
 	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/stored"
 )
@@ -81,7 +82,7 @@ func Check(file string) []error {
 }
 
 func load(file string, decode func([]byte) ([]byte, error)) ([]byte, error) {
-	unlock, err := lock(file, unix.LOCK_EX)
+	unlock, err := lock(file, filelock.Wait)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	} else if err != nil {
@@ -190,7 +191,7 @@ func Probe(ctx context.Context, file string) error {
 
 // whileLocked makes the directory of a vote, locks Load out, and calls change unless ctx has ended.
 func whileLocked(ctx context.Context, file string, change func() error) error {
-	unlock, err := lock(file, unix.LOCK_SH) // Nodes that share the directory do not wait for each other's stores.
+	unlock, err := lock(file, filelock.WaitShared) // Nodes that share the directory do not wait for each other's stores.
 	if err != nil {
 		dir := filepath.Dir(file)
 		if err := os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
@@ -199,7 +200,7 @@ func whileLocked(ctx context.Context, file string, change func() error) error {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			return err
 		}
-		unlock, err = lock(file, unix.LOCK_SH)
+		unlock, err = lock(file, filelock.WaitShared)
 	}
 	if err != nil {
 		return err
@@ -212,7 +213,7 @@ func whileLocked(ctx context.Context, file string, change func() error) error {
 }
 
 // lock waits for a lock on the directory of a vote. The file itself may not exist yet, or be replaced.
-func lock(file string, how int) (unlock func(), err error) {
+func lock(file string, take func(*os.File) error) (unlock func(), err error) {
 	dir, err := os.OpenFile(filepath.Dir(file), os.O_RDONLY|unix.O_DIRECTORY, 0)
 	if err != nil {
 		return nil, err
@@ -220,11 +221,8 @@ func lock(file string, how int) (unlock func(), err error) {
 	if info, err := dir.Stat(); err == nil && info.Mode().Perm() != 0o700 {
 		_ = dir.Chmod(0o700) // Any user who may read the directory could hold its lock. A read-only file system refuses this.
 	}
-	for err = unix.EINTR; err == unix.EINTR; {
-		err = unix.Flock(int(dir.Fd()), how)
-	}
-	if err != nil {
-		return nil, errors.Join(&fs.PathError{Op: "lock", Path: dir.Name(), Err: err}, dir.Close())
+	if err := take(dir); err != nil {
+		return nil, errors.Join(err, dir.Close())
 	}
 	return func() { _ = dir.Close() }, nil // Nothing was written, so the close has nothing to report.
 }

@@ -12,7 +12,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -21,6 +20,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/scrub/scrubbed"
 	"github.com/urbd/urbd/internal/stored"
@@ -103,9 +103,7 @@ func makeRoom(dir string) (highest uint64, err error) {
 			continue
 		}
 		for _, path := range r.paths {
-			if failed := os.Remove(path); !errors.Is(failed, fs.ErrNotExist) {
-				err = cmp.Or(err, failed)
-			}
+			err = cmp.Or(err, atomicfile.RemoveVolatile(path))
 		}
 	}
 	return highest, err

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
-	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/internal/atomicfile"
+	"github.com/urbd/urbd/internal/filelock"
 	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/internal/proc/systemd"
 	"github.com/urbd/urbd/internal/service/promoter/members"
@@ -41,7 +41,7 @@ func givePermit(resource string) error {
 		if err := atomicfile.Publish(permitPath(resource), nil); err != nil {
 			return err
 		}
-		return removeIfThere(leavingPath(resource))
+		return atomicfile.RemoveVolatile(leavingPath(resource))
 	})
 }
 
@@ -63,7 +63,7 @@ func withFenceLock(resource string, do func() error) error {
 		return err
 	}
 	defer f.Close()
-	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX); err != nil {
+	if err := filelock.Wait(f); err != nil {
 		return err
 	}
 	return do()

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"slices"
 
@@ -12,6 +11,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/client"
+	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/proc/program"
 	"github.com/urbd/urbd/internal/proc/systemd"
 	"github.com/urbd/urbd/internal/service/promoter/evict"
@@ -59,7 +59,7 @@ func (w worker) mount(ctx context.Context) error {
 			return fmt.Errorf("%s has no volume %d for %s: run 'urbdadm service' with the mounts that are left", w.resource, m.Volume, m.Dir)
 		}
 		link := volumeLink(w.resource, m.Volume)
-		if err := errors.Join(removeIfThere(link), os.Symlink(Device(d), link)); err != nil {
+		if err := errors.Join(atomicfile.RemoveVolatile(link), os.Symlink(Device(d), link)); err != nil {
 			return err
 		}
 	}
@@ -103,7 +103,7 @@ func (w worker) demote(ctx context.Context) error {
 		// After a forced demotion the kernel may still have the file system, and the next mount would get that stale one.
 		return fmt.Errorf("a file system of %s is still in use, although it is unmounted. Look for a loop device, a swap file or an NFS export on it", w.resource)
 	}
-	return errors.Join(removeIfThere(permitPath(w.resource)), removeIfThere(leavingPath(w.resource)))
+	return errors.Join(atomicfile.RemoveVolatile(permitPath(w.resource)), atomicfile.RemoveVolatile(leavingPath(w.resource)))
 }
 
 func (w worker) hasOpenVolume() bool {
@@ -112,11 +112,4 @@ func (w worker) hasOpenVolume() bool {
 		d := t.Resources[0].Device(m.Volume)
 		return d != nil && d.Info.IsOpen
 	})
-}
-
-func removeIfThere(path string) error {
-	if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
 }

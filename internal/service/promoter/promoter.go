@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/filelock"
 	"github.com/urbd/urbd/internal/proc/program"
 	"github.com/urbd/urbd/internal/service/floating"
 	"github.com/urbd/urbd/internal/service/promoter/rules"
@@ -95,7 +96,7 @@ func lockResource(resource string) (*os.File, error) {
 		return nil, err
 	}
 	f, err := os.OpenFile(servicefile.RunPath(resource, "lock"), os.O_CREATE|os.O_RDWR, 0o600)
-	if err == nil && unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB) != nil {
+	if err == nil && filelock.Try(f) != nil {
 		f.Close()
 		return nil, fmt.Errorf("%s has a promoter already: check it with 'systemctl status %s'", resource, Unit(resource))
 	}

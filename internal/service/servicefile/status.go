@@ -2,7 +2,6 @@ package servicefile
 
 import (
 	"errors"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"time"
@@ -132,8 +131,5 @@ func WriteMove(resource string, m *Move) error {
 	if m != nil {
 		return runFile.Write(path, m)
 	}
-	if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
+	return atomicfile.RemoveVolatile(path)
 }

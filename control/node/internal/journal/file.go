@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/proc/procfs"
 	"github.com/urbd/urbd/internal/stored"
 )
@@ -23,7 +24,7 @@ func Write(file string, k Record) error {
 		return fmt.Errorf("write %s: %w", file, err)
 	}
 	// A spare that is older than the record must never exist. It could make a Primary of a node that has been demoted.
-	if err := removeFile(Spare(file)); err != nil {
+	if err := atomicfile.RemoveVolatile(Spare(file)); err != nil {
 		return err
 	}
 	if err := recordFile.WriteBytes(file, text); err != nil {
@@ -39,19 +40,14 @@ func Spare(file string) string {
 	return filepath.Join(filepath.Dir(file), "..", "notes", "."+filepath.Base(file))
 }
 
-func removeFile(file string) error {
-	if err := os.Remove(file); !errors.Is(err, os.ErrNotExist) {
-		return err
-	}
-	return nil
-}
-
 // Remove removes a record, which need not exist.
-func Remove(file string) error { return errors.Join(removeFile(Spare(file)), removeFile(file)) }
+func Remove(file string) error {
+	return errors.Join(atomicfile.RemoveVolatile(Spare(file)), atomicfile.RemoveVolatile(file))
+}
 
 // Rename gives a record whose Becomes is set its new file.
 func Rename(file, to string) error {
-	if err := cmp.Or(removeFile(Spare(to)), os.Rename(file, to)); err != nil {
+	if err := cmp.Or(atomicfile.RemoveVolatile(Spare(to)), os.Rename(file, to)); err != nil {
 		return err
 	}
 	_ = os.Rename(Spare(file), Spare(to)) // There may be none.
@@ -133,5 +129,5 @@ func setAside(file string, why error) error {
 	if k, spareErr := read(Spare(file), filepath.Base(file)); spareErr == nil && Write(file, k) == nil {
 		return errors.Join(fmt.Errorf("%w. It is kept as %s, and the resource is recovered from its second copy. Check this machine's memory", why, to), err)
 	}
-	return errors.Join(fmt.Errorf("%w. It is kept as %s, and the resource is not recovered: bring it up with 'urbdadm up'", why, to), err, removeFile(Spare(file)))
+	return errors.Join(fmt.Errorf("%w. It is kept as %s, and the resource is not recovered: bring it up with 'urbdadm up'", why, to), err, atomicfile.RemoveVolatile(Spare(file)))
 }
