@@ -1,8 +1,6 @@
 package view
 
 import (
-	"errors"
-
 	"github.com/urbd/urbd/internal/view/protocol"
 )
 
@@ -23,10 +21,6 @@ func Accept(resource string, volume int, offset int64) ([]Copy, error) {
 }
 
 func askForCopies(request protocol.Request) ([]Copy, error) {
-	request.Force = true // A daemon of 0.4 answers with a view, and would otherwise give its reasons against that.
 	answer, err := ask(request, protocol.MendPatience+answerPatience)
-	if err == nil && len(answer.Copies) == 0 {
-		err = errors.New("the daemon is of a release that knows no checksums. Run urbd upgrade")
-	}
 	return answer.Copies, err
 }

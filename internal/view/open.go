@@ -64,17 +64,14 @@ func dial() (*net.UnixConn, error) {
 	case errors.Is(err, fs.ErrPermission):
 		return nil, errors.New("only root may do that")
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, unix.ECONNREFUSED):
-		return nil, errors.New("no daemon serves views here. Start urbd, or upgrade it to 0.4 or later")
+		return nil, errors.New("no daemon serves views here. Start urbd")
 	}
 	return conn, err
 }
 
 // tell tells the daemon of a place that its disk has not read, and waits until that is mended.
 func tell(resource string, at protocol.Place, patience time.Duration) error {
-	answer, err := ask(protocol.Request{Resource: resource, Unreadable: &at}, patience)
-	if err == nil && !answer.IsMended { // A daemon of 0.4 answers with a view.
-		err = errors.New("'urbdadm scrub " + resource + "' mends it")
-	}
+	_, err := ask(protocol.Request{Resource: resource, Unreadable: &at}, patience)
 	return err
 }
 
@@ -86,13 +83,12 @@ func ask(request protocol.Request, patience time.Duration) (answer protocol.Answ
 	}
 	defer conn.Close()
 	_ = conn.SetDeadline(time.Now().Add(patience)) // It fails only on a closed connection.
-	request.Version = protocol.Version
-	if err := protocol.Send(conn, request); err != nil {
+	if err := protocol.SendRequest(conn, request); err != nil {
 		return answer, err
 	}
 	in := bufio.NewReaderSize(conn, protocol.MaxMessage)
 	if _, err = in.ReadSlice(protocol.NoMoreDisks); err == nil {
-		err = protocol.Receive(in, &answer)
+		answer, err = protocol.ReceiveAnswer(in)
 	}
 	if err == nil && answer.Refusal != "" {
 		err = errors.New(answer.Refusal)
@@ -103,19 +99,19 @@ func ask(request protocol.Request, patience time.Duration) (answer protocol.Answ
 // greet sends the request, and takes all of the answer.
 func (f *frozen) greet(o Options, room *room) (*bufio.Reader, error) {
 	_ = f.conn.SetDeadline(time.Now().Add(answerPatience)) // It fails only on a closed connection.
-	err := protocol.Send(f.conn, protocol.Request{Version: protocol.Version, Resource: o.Resource, Follower: o.Follower, Since: o.Since,
-		Once: o.Once, Force: o.Force, ChecksSums: true})
+	err := protocol.SendRequest(f.conn, protocol.Request{Resource: o.Resource, Follower: o.Follower, Since: o.Since,
+		Once: o.Once, Force: o.Force})
 	if err == nil {
 		err = f.takeDisks()
 	}
-	in := bufio.NewReaderSize(f.conn, protocol.MaxMessage)
-	var answer protocol.Answer
-	if err == nil {
-		err = protocol.Receive(in, &answer)
+	if err != nil {
+		return nil, fmt.Errorf("the daemon does not answer: %w", err)
 	}
+	in := bufio.NewReaderSize(f.conn, protocol.MaxMessage)
+	answer, err := protocol.ReceiveAnswer(in)
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("the daemon does not answer: %w", err)
+		return nil, err
 	case answer.Refusal != "":
 		return nil, errors.New(answer.Refusal)
 	case len(answer.Volumes) != len(f.volumes):

@@ -115,7 +115,7 @@ func TestStoppedOwnerLosesItsView(t *testing.T) {
 	conn, err := net.Dial("unix", c.Nodes[1].Root("/run/urbd/"+protocol.Socket))
 	check(t, err)
 	defer conn.Close()
-	check(t, protocol.Send(conn, protocol.Request{Version: protocol.Version, Resource: r0}))
+	check(t, protocol.SendRequest(conn, protocol.Request{Resource: r0}))
 	in := bufio.NewReader(conn)
 	_, err = in.ReadSlice('\n')
 	check(t, err)

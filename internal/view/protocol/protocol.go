@@ -6,24 +6,24 @@
 //	                   <----------------  Answer, and the changes of each volume that HasChanges
 //	Frames: Sync, Check, Release  <--->   Frames: Old, OldZeroes, OldSums, Synced, Broken
 //
-// The view ends with the connection. Both ends are on one machine, but may be of different releases.
+// The view ends with the connection. Both ends are on one machine, but may be one release apart.
 package protocol
 
 import (
 	"bufio"
 	"encoding/binary"
+	"fmt"
 	"io"
 	"time"
 
 	"github.com/urbd/urbd/internal/jsonform"
+	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/replication/checksum"
 )
 
 const (
 	// Socket is the name of the socket in the run directory.
 	Socket = "views.sock"
-	// Version changes with any change that an older end could not follow.
-	Version = 1
 	// MaxMessage bounds a Request and an Answer, and MaxData the data of a Frame.
 	MaxMessage = 1 << 20
 	MaxData    = 1 << 20
@@ -41,11 +41,11 @@ const (
 
 // Request asks for a view. Its fields are those of view.Options.
 type Request struct {
-	Version                   int
+	Level                     release.Level
 	Resource, Follower, Since string
 	Once, Force               bool
 
-	// Unreadable asks for no view, but for a mend of that place. The Answer has IsMended or a Refusal.
+	// Unreadable asks for no view, but for a mend of that place. The Answer has a Refusal unless it is mended.
 	Unreadable *Place
 
 	// Wanted asks for no view, but for a block from any good disk. The Answer has a Refusal if none can read it, and
@@ -56,8 +56,7 @@ type Request struct {
 	// checksum of a block of which no good disk has a good copy. Both Answers have the Copies that were there, or a Refusal.
 	CopiesOf, Accept *Block
 
-	// ChecksSums says that the owner knows OldSums. An owner of 0.4 does not.
-	ChecksSums bool
+	requestOf05
 }
 
 // Block names a block of a volume, and the checksum of its content where that matters.
@@ -78,15 +77,17 @@ const MendPatience = 5 * time.Minute
 
 // Answer describes the view, or has only a Refusal.
 type Answer struct {
+	Level     release.Level
 	Refusal   string
 	Time      time.Time
 	Mark      string
 	HasQuorum bool
 	Volumes   []Volume
 	Doubted   []Place
-	IsMended  bool
 	Data      []byte
 	Copies    []Copy
+
+	answerOf05
 }
 
 // Copy is a block on one disk.
@@ -106,12 +107,42 @@ type Volume struct {
 	Number        int
 	Size          int64
 	HasChanges    bool
-	HasSums       bool // Its disk stores checksums, and the daemon knows Check. A daemon of 0.4 does not.
+	HasSums       bool // Its disk stores checksums.
 	Current, Disk uint64
 	Ancestors     []uint64
 }
 
-// Send writes a Request or an Answer as one line.
+// SendRequest writes a request with the level of this program.
+func SendRequest(w io.Writer, q Request) error {
+	q.Level, q.requestOf05 = release.Current, requestFor05
+	return Send(w, q)
+}
+
+// ReceiveRequest returns a *release.Refusal if the owner is more than one release away.
+func ReceiveRequest(r *bufio.Reader) (q Request, _ error) {
+	if err := Receive(r, &q); err != nil {
+		return q, err
+	}
+	q.Level = release.Of(q.Level, q.hasMarksOf05())
+	return q, release.Accept("the program that asks for the view", q.Level)
+}
+
+// SendAnswer writes an answer with the level of this program.
+func SendAnswer(w io.Writer, a Answer) error {
+	a.Level, a.answerOf05 = release.Current, answerFor05
+	return Send(w, a)
+}
+
+// ReceiveAnswer returns a *release.Refusal if the daemon is more than one release away.
+func ReceiveAnswer(r *bufio.Reader) (a Answer, _ error) {
+	if err := Receive(r, &a); err != nil {
+		return a, fmt.Errorf("the daemon does not answer: %w", err)
+	}
+	a.Level = release.Of(a.Level, a.hasMarksOf05())
+	return a, release.Accept("the daemon", a.Level)
+}
+
+// Send writes a message as one line.
 func Send(w io.Writer, message any) error { return jsonform.Write(w, message) }
 
 // Receive reads what Send has written. r needs a buffer of MaxMessage to take every message.

@@ -29,12 +29,14 @@ type Handing struct {
 }
 
 // bequest is the first line of the file. The engine's set follows, then the sets of the followers, and then the
-// CRC-32 of all that, which 0.4 neither writes nor reads.
+// CRC-32 of all that, which a file of 0.4 lacks.
 type bequest struct {
 	Version int
 	Handing
 	Followers []storedFollower
 }
+
+const bequestVersion = 1
 
 type storedFollower struct {
 	follower
@@ -43,7 +45,7 @@ type storedFollower struct {
 
 // Bequeath writes the file. recent is the set of an engine that has ended.
 func (fs *Followers) Bequeath(path string, h Handing, recent *grains.Set) error {
-	head, sets := bequest{Version: protocol.Version, Handing: h}, []*grains.Set{recent}
+	head, sets := bequest{Version: bequestVersion, Handing: h}, []*grains.Set{recent}
 	for _, f := range fs.all {
 		head.Followers = append(head.Followers, storedFollower{*f, f.between != nil, f.after != nil})
 		sets = append(sets, f.between, f.after)
@@ -91,7 +93,7 @@ func (b *Bequest) Inherit(now Handing) (fs Followers, recent *grains.Set, err er
 	if err := protocol.Receive(r, &head); err != nil {
 		return Followers{}, nil, err
 	}
-	if age := now.At - head.At; head.Version != protocol.Version || head.Disk != now.Disk || head.Size != now.Size || age < 0 || age > bequestLasts {
+	if age := now.At - head.At; head.Version != bequestVersion || head.Disk != now.Disk || head.Size != now.Size || age < 0 || age > bequestLasts {
 		return Followers{}, nil, errors.New("they are of another disk or release, or too old")
 	}
 	read := func(isThere bool) (s *grains.Set) {

@@ -36,8 +36,6 @@ type Opened struct {
 
 	// Rotten is told of old blocks that have failed their checksums, and must not block.
 	Rotten func(protocol.Place)
-
-	ownerChecksSums bool
 }
 
 // Close ends the view.
@@ -88,19 +86,15 @@ func Listen(runDir string, daemon Daemon) (*net.UnixListener, error) {
 func serve(c *net.UnixConn, daemon Daemon) {
 	defer c.Close()
 	in := bufio.NewReader(c)
-	var request protocol.Request
 	var o *Opened
 	var answer protocol.Answer
-	err := protocol.Receive(in, &request)
+	request, err := protocol.ReceiveRequest(in)
 	switch {
 	case err != nil:
-	case request.Version != protocol.Version:
-		err = errors.New("the daemon is of another release than this program. Run urbd upgrade")
 	case len(request.Follower) > protocol.MaxName || len(request.Since) > protocol.MaxName:
 		err = fmt.Errorf("the name of a follower or of a view is longer than %d bytes", protocol.MaxName)
 	case request.Unreadable != nil:
 		err = daemon.Mend(request.Resource, *request.Unreadable)
-		answer.IsMended = err == nil
 	case request.Wanted != nil:
 		answer.Data, err = daemon.Find(request.Resource, *request.Wanted)
 	case request.CopiesOf != nil:
@@ -115,12 +109,11 @@ func serve(c *net.UnixConn, daemon Daemon) {
 			answer.Refusal = err.Error()
 		}
 		_, _ = c.Write([]byte{protocol.NoMoreDisks})
-		_ = protocol.Send(c, answer)
+		_ = protocol.SendAnswer(c, answer)
 		return
 	}
 	if err := o.answer(c); err == nil {
 		syncs := make(chan pendingSums, mostPending)
-		o.ownerChecksSums = request.ChecksSums
 		go o.takeFrames(in, syncs)
 		o.Ended(o.send(bufio.NewWriterSize(c, 64<<10), syncs))
 		_ = c.Close()
@@ -139,7 +132,7 @@ func (o *Opened) answer(c *net.UnixConn) error {
 	o.closeDisks()
 	_, err := c.Write([]byte{protocol.NoMoreDisks})
 	if err == nil {
-		err = protocol.Send(c, o.Answer)
+		err = protocol.SendAnswer(c, o.Answer)
 	}
 	for _, s := range o.Changes {
 		if err == nil && s != nil {
@@ -241,9 +234,7 @@ const freeEvery = 1 << 20
 func (o *Opened) sendOld(out *bufio.Writer, old engine.OldBlocks) error {
 	var sent []engine.OldBlocks
 	for left, unfreed := len(o.View.Old()), 0; ; left-- {
-		if err := o.sendFailedSums(out, old); err != nil {
-			return err
-		}
+		o.sendFailedSums(out, old)
 		f := protocol.Frame{Kind: protocol.Old, Volume: uint16(old.Volume), Length: uint32(len(old.Data)), Offset: old.Offset}
 		data := old.Data
 		if bytes.Equal(data, zeroes[:len(data)]) {
@@ -264,16 +255,13 @@ func (o *Opened) sendOld(out *bufio.Writer, old engine.OldBlocks) error {
 }
 
 // sendFailedSums tells the owner and the daemon which of some old blocks do not fit their checksums, if the engine has
-// found that any does not. It returns an error if the owner would take them for good.
-func (o *Opened) sendFailedSums(out *bufio.Writer, old engine.OldBlocks) error {
+// found that any does not.
+func (o *Opened) sendFailedSums(out *bufio.Writer, old engine.OldBlocks) {
 	if old.Sums == nil {
-		return nil
+		return
 	}
 	sums, number := protocol.Sums(old.Sums), o.Answer.Volumes[old.Volume].Number
 	o.Rotten(protocol.Place{Volume: number, Offset: old.Offset, Length: int64(len(old.Data))})
-	if !o.ownerChecksSums {
-		return fmt.Errorf("a block of volume %d at or behind offset %d does not fit its checksum. Repeat the command", number, old.Offset)
-	}
 	for i := range sums.Len() {
 		if sums.Of(i) == checksum.Of(old.Data[i*unit.BlockSize:][:unit.BlockSize]) {
 			clear(sums[i*checksum.SumBytes:][:checksum.SumBytes])
@@ -281,5 +269,4 @@ func (o *Opened) sendFailedSums(out *bufio.Writer, old engine.OldBlocks) error {
 	}
 	_ = protocol.Frame{Kind: protocol.OldSums, Volume: uint16(old.Volume), Length: uint32(len(sums)), Offset: old.Offset}.Write(out)
 	_, _ = out.Write(sums)
-	return nil
 }
