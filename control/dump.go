@@ -91,7 +91,7 @@ func (d *dumper) resource(r *Resource) error {
 		m.Put(&r.Opts)
 		m.Put(&r.Info)
 		m.Put(&r.Stats)
-		return d.sendWith(m, &r.Facts)
+		return d.sendWith(m, r.Facts.WithLevel())
 	case genl.CmdGetDevices:
 		return d.devices(r)
 	}

@@ -35,9 +35,12 @@ func (c *Control) facts(d *dumper, name string) error {
 	}
 	Sort(tree)
 	d.withFacts = true
-	if backend, ok := c.backend.(folderExaminer); ok && name == "" && len(tree) == 0 {
-		facts := backend.ExamineVoteFolder()
-		return d.sendWith(d.message(genl.NoMinor, genl.Named("")), &facts)
+	if name == "" && len(tree) == 0 {
+		var facts genl.ResourceFacts
+		if backend, ok := c.backend.(folderExaminer); ok {
+			facts = backend.ExamineVoteFolder()
+		}
+		return d.sendWith(d.message(genl.NoMinor, genl.Named("")), facts.WithLevel())
 	}
 	return d.allObjects(tree)
 }

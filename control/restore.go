@@ -47,12 +47,12 @@ type RestoreFacts struct {
 	IsStored   bool   `json:"is-stored,omitempty"` // This node's file has this version, or the node needs no file.
 	StoreError string `json:"store-error,omitempty"`
 	// Awaited are the connected peers that have not answered this version yet. Silent are those that have never spoken of
-	// restores, as kernel DRBD and urbd 0.4 do not.
+	// restores, as kernel DRBD does not.
 	Awaited []string `json:"awaited,omitempty"`
 	Silent  []string `json:"silent,omitempty"`
 }
 
-// Restore decodes Facts.Restore. It is the zero value without the facts, and from a daemon of 0.4.
+// Restore decodes Facts.Restore. It is the zero value without the facts.
 func (r *Resource) Restore() (f RestoreFacts) {
 	if jsonform.Unmarshal([]byte(r.Facts.Restore), &f) != nil {
 		return RestoreFacts{}

@@ -13,7 +13,7 @@ import (
 // Scrubs is what a node knows of the scrubs of a resource. Connected nodes know the same.
 type Scrubs struct {
 	// Since is when the first node began to keep this record. A resource without a complete scrub is due from then on.
-	// It is 0 if the daemon is older than 0.4, or has neither a disk nor a peer that could tell it.
+	// It is 0 if the daemon has neither a disk nor a peer that could tell it.
 	Since int64 `json:"since,omitempty"`
 	// Latest is the scrub that was begun last, in any state.
 	Latest *Scrub `json:"latest,omitempty"`
@@ -47,7 +47,7 @@ type ScrubOptions struct {
 	Undo   uint64      `json:"undo,omitempty"`    // The ID of the scrub whose repairs are taken back.
 	GiveUp *ScrubPlace `json:"give-up,omitempty"` // The block that is written with zeroes if no good disk can read it.
 
-	// BringBack is a block that a resync has saved. Undo is the ID of that resync then, which 0.4 finds no files for.
+	// BringBack is a block that a resync has saved. Undo is the ID of that resync then.
 	BringBack *ScrubBringBack `json:"bring-back,omitempty"`
 }
 
@@ -133,7 +133,7 @@ type ScrubBlocks struct {
 type ScrubSaved struct {
 	ID    uint64 `json:"id"`    // The scrub that has saved them.
 	Nodes uint32 `json:"nodes"` // The nodes that have files of them.
-	// Blocks is the Repaired of that scrub, in the scrubs that follow it. 0.4 leaves it out.
+	// Blocks is the Repaired of that scrub, in the scrubs that follow it. A record that 0.4 has stored lacks it.
 	Blocks uint64 `json:"blocks,omitempty"`
 }
 
@@ -151,7 +151,7 @@ func (s *Scrub) IsActive() bool {
 	return s != nil && (s.State == ScrubRunning || s.State == ScrubWaiting)
 }
 
-// Scrubs returns what the facts say of the resource's scrubs. That is nothing if the daemon is older than 0.4.
+// Scrubs returns what the facts say of the resource's scrubs.
 func (r *Resource) Scrubs() Scrubs {
 	var all Scrubs
 	if jsonform.Unmarshal([]byte(r.Facts.Scrubs), &all) != nil {

@@ -7,7 +7,6 @@ import (
 	"strconv"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/genl"
@@ -48,11 +47,7 @@ func (s sender) daemon() error {
 	for i := range t.Resources {
 		s.resource(&t.Resources[i])
 	}
-	err = daemon.Dump(genl.NewMessage(genl.CmdGetLatencies, genl.NoMinor, 0), s.latency)
-	if refused, ok := errors.AsType[*netlink.Error](err); ok && refused.Errno == unix.EOPNOTSUPP {
-		return nil // a daemon from before there were any
-	}
-	return err
+	return daemon.Dump(genl.NewMessage(genl.CmdGetLatencies, genl.NoMinor, 0), s.latency)
 }
 
 // latency takes a message of CmdGetLatencies.

@@ -29,7 +29,7 @@ func sample() control.Resource {
 	netConf.Name, netConf.TLS = "beta", true
 	return control.Resource{
 		Name: "r0", Info: genl.ResourceInfo{Role: genl.RolePrimary},
-		Facts: genl.ResourceFacts{Examined: true, KeepsHistory: true, Scrubs: `{"since":1,"latest":{"state":"waiting","done":1,"total":4},
+		Facts: genl.ResourceFacts{Scrubs: `{"since":1,"latest":{"state":"waiting","done":1,"total":4},
 			"complete":{"state":"finished","ended":1000,"differing":5,"repaired":4,"mended":3,"left":1}}`},
 		Devices: []control.Device{{Volume: 0, Minor: 10, Facts: genl.DeviceFacts{UnreadableCount: 1, BadPlaces: 2,
 			HasSums: true, SumsAreCounted: true, SumsKnown: 1536, SumsUnlearnt: 2048, Mismatches: 6, MendedRot: 1}, Info: genl.DeviceInfo{DiskState: genl.UpToDate, HasQuorum: true, IsOpen: true},

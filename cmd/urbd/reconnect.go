@@ -1,12 +1,8 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"strings"
-
-	"github.com/urbd/urbd/control"
-	"github.com/urbd/urbd/control/genl"
 )
 
 // An upgrade ends all connections, and the new daemon makes them again. This file refuses an
@@ -32,35 +28,4 @@ func listed(why error) string {
 		lines = append(lines[:most], fmt.Sprintf("and %d more", more))
 	}
 	return strings.Join(lines, "\n  ")
-}
-
-// eachConnected collects what check has to say of the connections that are up.
-func eachConnected(all []control.Resource, check func(*control.Resource, *control.Connection) error) error {
-	var errs []error
-	for i := range all {
-		r := &all[i]
-		for j := range r.Connections {
-			c := &r.Connections[j]
-			if c.Info.State != genl.Connected {
-				continue
-			}
-			if err := check(r, c); err != nil {
-				errs = append(errs, fmt.Errorf("%s:%s: %w", r.Name, c.Net.Name, err))
-			}
-		}
-	}
-	return errors.Join(errs...)
-}
-
-// unmetDemands names the connections whose demand for encryption the program which said hello does not know.
-func unmetDemands(h *hello, all []control.Resource) error {
-	return eachConnected(all, func(r *control.Resource, c *control.Connection) error {
-		if c.Net.Witness != "" && !h.Encrypts { // Both came with the same release.
-			return fmt.Errorf("urbd %s knows no witness. Take the witness out of the resource with 'urbdadm apply %s'", h.Version, r.Name)
-		}
-		if c.Net.RequireEncryption && !c.Net.TLS && !h.Encrypts {
-			return fmt.Errorf("urbd %s does not know 'require-encryption yes'. Remove that line on all nodes, and run 'urbdadm adjust %s' on each", h.Version, r.Name)
-		}
-		return nil
-	})
 }

@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/urbd/urbd/control"
-	"github.com/urbd/urbd/control/genl"
 )
 
 // resources stands for a node.
@@ -22,13 +21,6 @@ func (r *resources) CheckVoteStore() error        { return nil }
 func (r *resources) CheckHungDisks() error        { return r.hung }
 func (r *resources) Reconnectable() error         { return r.why }
 
-// demanding is a resource whose only connection is in the given state, and demands encryption.
-func demanding(state genl.Conn) []control.Resource {
-	c := control.Connection{Net: control.NetConf{Name: "beta", RequireEncryption: true}, Info: genl.ConnectionInfo{State: state}}
-	return []control.Resource{{Name: "r0", Connections: []control.Connection{c}}}
-}
-
-// The successor of this test says hello as 0.4 does.
 func TestUpgradeKeepsConnections(t *testing.T) {
 	t.Setenv("URBD_TEST_SUCCESSOR", "serves")
 	for name, c := range map[string]struct {
@@ -40,8 +32,6 @@ func TestUpgradeKeepsConnections(t *testing.T) {
 		"a certificate, by force": {resources{why: errors.New("r0:beta: expired")}, true, ""},
 		"a hung disk":             {resources{hung: errors.New("r0 hangs")}, false, "r0 hangs"},
 		"a hung disk, by force":   {resources{hung: errors.New("r0 hangs")}, true, ""},
-		"a demand for encryption": {resources{all: demanding(genl.Connected)}, false, "require-encryption"},
-		"a peer that is away":     {resources{all: demanding(genl.Connecting)}, false, ""},
 	} {
 		d := testDaemon(t)
 		var x *door

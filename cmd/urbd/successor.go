@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"slices"
 	"strconv"
 	"time"
 
@@ -14,8 +13,9 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/node"
-	"github.com/urbd/urbd/internal/cli/build"
+	"github.com/urbd/urbd/internal/release"
 )
 
 // takeOver is the command by which a daemon starts its successor. The two talk
@@ -34,10 +34,6 @@ import (
 // nothing for too long, it is killed, and the old one takes over what it gave away.
 const takeOver = "take-over"
 
-// format counts the changes of what is handed over in /run/urbd: journal, notebook
-// and names. A successor says which it understands.
-const format = 1
-
 // How long the new one may need: to get ready, while the old one serves; to serve,
 // while I/O waits; of which for block devices to come back.
 const (
@@ -46,20 +42,23 @@ const (
 	devicePatience = 10 * time.Second
 )
 
+// hello is what a successor says when it is ready. It learns the level of its predecessor from that daemon's facts.
 type hello struct {
 	Version string
-	Formats []int
+	Level   release.Level
 	Err     string `json:",omitempty"`
+	helloOf05
+}
 
-	// Every successor since 0.3 says all four, and has to go on doing so, because a daemon of 0.4 goes by them.
-	// That daemon deletes the node's votes after a hello without Votes.
-	Port         bool `json:",omitempty"` // It takes the admin socket from its predecessor.
-	Namespaces   bool `json:",omitempty"` // It keeps connections in the network namespaces of their paths.
-	TwoPrimaries bool `json:",omitempty"` // Its resyncs lose no write of two Primaries.
-	Votes        bool `json:",omitempty"` // It keeps the node's votes up to date.
+// helloOf05 is for release 0.5 only. Its daemon hands over in full only to a successor that says all this, and its own
+// successor is known by Encrypts.
+type helloOf05 struct {
+	Formats                []int
+	Votes, Encrypts, Turns bool
+}
 
-	Encrypts bool `json:",omitempty"` // It knows the option require-encryption.
-	Turns    bool `json:",omitempty"` // It takes resources over in turns.
+func ownHello() hello {
+	return hello{Version: version, Level: release.Current, Formats: []int{1}, Votes: true, Encrypts: true, Turns: true}
 }
 
 // word tells the successor what it may take over: the resources of a turn, or without any, all the rest.
@@ -103,7 +102,6 @@ func startSuccessor(d *daemon, program string) (*successor, error) {
 	if err := s.line.hear(&s.hello, readyPatience); err != nil {
 		return nil, s.notReady(err)
 	}
-	s.hello.Version = build.Name(s.hello.Version)
 	if err := s.fits(); err != nil {
 		_ = s.end() // it fails as it was killed
 		return nil, err
@@ -118,23 +116,18 @@ func (s *successor) notReady(why error) error {
 	case errors.Is(why, os.ErrDeadlineExceeded):
 		return fmt.Errorf("it did not say within %v that it is ready, and was killed: is it urbd?", readyPatience)
 	case isEOF(why):
-		if err := refuseOlderProgram(s.cmd.Path); err != nil {
-			return err
-		}
-		return fmt.Errorf("it ended (%v) before it was ready: it is not urbd, or the daemon's log says what is wrong", s.cmd.ProcessState)
+		return fmt.Errorf("it ended (%v) before it was ready: it is not urbd, or far too old, or the daemon's log says what is wrong", s.cmd.ProcessState)
 	}
 	return fmt.Errorf("it is not urbd: %w", why)
 }
 
+// fits also holds against --force, because the two daemons would misread what is handed over.
 func (s *successor) fits() error {
-	switch {
-	case s.hello.Err != "":
+	if s.hello.Err != "" {
 		return errors.New(s.hello.Err)
-	case !slices.Contains(s.hello.Formats, format):
-		return fmt.Errorf("urbd %s does not understand what urbd %s has in %s (format %d, it knows %v): "+
-			"take the resources down first, or go by a version between the two", s.hello.Version, version, s.d.o.runDir, format, s.hello.Formats)
 	}
-	return refuseOlderSuccessor(&s.hello)
+	s.hello.Level = release.Of(s.hello.Level, s.hello.Encrypts)
+	return release.Accept("the successor", s.hello.Level)
 }
 
 // end kills the process, if it has not ended, and waits until it is gone.
@@ -225,7 +218,7 @@ func runSuccessor(o options) error {
 	_ = shareMounts() // while fd outlives an exec; what is wrong newDaemon says
 	unix.CloseOnExec(fd)
 	p := &predecessor{newLine(os.NewFile(fd, "predecessor"))}
-	err := refuseOlderDaemon()
+	err := client.CheckLevel()
 	if err == nil {
 		err = run(o, p)
 	}
@@ -238,7 +231,7 @@ func runSuccessor(o options) error {
 // await says that we are ready and takes over the turns until the other one has closed
 // everything. It returns the admin socket, if the other one has it.
 func (p *predecessor) await(ctx context.Context, n heirOfTurns, log zerolog.Logger) (port *os.File, err error) {
-	if err := p.say(hello{Version: version, Formats: []int{format}, Port: true, Namespaces: true, TwoPrimaries: true, Votes: true, Encrypts: true, Turns: true}); err != nil {
+	if err := p.say(ownHello()); err != nil {
 		return nil, err
 	}
 	for {

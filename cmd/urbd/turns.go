@@ -42,9 +42,6 @@ type (
 
 // giveTurns hands over resources for as long as that goes well. The caller closes the node afterwards in any case.
 func (s *successor) giveTurns(n giverOfTurns) {
-	if !s.hello.Turns {
-		return
-	}
 	end := time.Now().Add(turnsPatience)
 	for _, names := range n.PlanTurns() {
 		if time.Now().After(end) || !s.giveTurn(n, names) {

@@ -30,8 +30,8 @@ it waits 10 s, and then refuses. It also refuses if a connection that is up now
 could not be made again, for example because a certificate has expired, if a
 Primary cannot store its vote, or if a hung disk would hold up the hand-over.
 
-PROGRAM can be an older version, too. But nothing is handed over from or to a
-release before 0.4: go by way of 0.4.
+PROGRAM can be an older version, too. But nothing is handed over between
+versions that are more than one release apart: go by way of each release.
 
 Example:
   install -m 755 bin/urbd /usr/local/sbin/urbd
@@ -79,9 +79,6 @@ func upgrade(args []string, out, errs io.Writer) error {
 	}
 	if err != nil {
 		return err
-	}
-	if err := refuseOlderDaemon(); err != nil {
-		return fmt.Errorf("%s: not upgraded: %w", program, err)
 	}
 	a, err := ask(o.runDir, program, *force)
 	switch {
@@ -219,7 +216,7 @@ func (x *door) obey(o *order, told <-chan struct{}) answer {
 	if err != nil {
 		return answer{Err: fmt.Sprintf("not upgraded, urbd %s serves on: %v", version, err)}
 	}
-	if err := x.keepsConnections(o, &s.hello); err != nil {
+	if err := x.keepsConnections(o); err != nil {
 		_ = s.end() // it fails as it was killed
 		return answer{Err: fmt.Sprintf("not upgraded, urbd %s serves on: %v", version, err)}
 	}
@@ -234,8 +231,8 @@ func (x *door) obey(o *order, told <-chan struct{}) answer {
 
 // keepsConnections refuses a successor that is ready if connections would stay down after it has
 // taken over. This is checked last, so that the verdict is fresh.
-func (x *door) keepsConnections(o *order, h *hello) error {
-	why := errors.Join(unmetDemands(h, x.node.Snapshot()), x.node.Reconnectable())
+func (x *door) keepsConnections(o *order) error {
+	why := x.node.Reconnectable()
 	if why != nil && o.Force {
 		x.d.log.Warn().Err(why).Msg("upgrade --force: these connections may stay down")
 		return nil

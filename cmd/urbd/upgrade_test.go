@@ -14,6 +14,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/urbd/urbd/control/node"
+	"github.com/urbd/urbd/internal/release"
 )
 
 // TestMain plays successors of several kinds.
@@ -38,21 +39,16 @@ func TestMain(m *testing.M) {
 // play is the life of a successor up to its death or an answer.
 func play(kind string) {
 	p := &predecessor{newLine(os.NewFile(3, "predecessor"))}
-	is := hello{Version: "9bcac146", Formats: []int{format}, Port: true, Namespaces: true, TwoPrimaries: true, Votes: true} // as 0.4 says it
+	is := ownHello()
 	switch kind {
 	case "talks nonsense":
 		_, _ = p.conn.WriteString("hello\n")
-	case "too old", "too new":
-		is.Formats = []int{format + 1}
-		_ = p.say(is)
+	case "too new":
+		_ = p.say(hello{Version: "next", Level: release.Newest + 1})
 	case "cannot":
 		_ = p.say(done{Err: "it has no legs"})
-	case "is 0.3":
-		is.Version = "7250e22c"
-		_ = p.say(is)
-	case "keeps no votes":
-		is.Version, is.Votes = "custom", false
-		_ = p.say(is)
+	case "is 0.4":
+		_, _ = p.conn.WriteString(`{"Version":"0.4","Formats":[1],"Port":true,"Namespaces":true,"TwoPrimaries":true,"Votes":true}` + "\n")
 	case "dies", "fails", "serves":
 		_ = p.say(is)
 		var word struct{}
@@ -78,9 +74,8 @@ func testDaemon(t *testing.T) *daemon {
 func TestUnfitSuccessors(t *testing.T) {
 	for kind, want := range map[string]string{
 		"talks nonsense": "it is not urbd",
-		"too new":        "does not understand what urbd",
-		"is 0.3":         "urbd 0.3 is older than 0.4",
-		"keeps no votes": "urbd custom is older than 0.4",
+		"too new":        "the successor runs urbd 0.8",
+		"is 0.4":         "the successor runs urbd 0.4 or older",
 		"cannot":         "it has no legs",
 		"is silent":      "exit status 3",
 	} {

@@ -12,7 +12,7 @@ import (
 // syncing is a resource of which a third is synchronised.
 func syncing(name string) control.Resource {
 	r := sample()
-	r.Name, r.Facts.KeepsHistory = name, true
+	r.Name = name
 	r.Devices[0].Stats.Size = 3 << 21
 	pd := &r.Connections[0].PeerDevices[0]
 	pd.Info = genl.PeerDeviceInfo{ReplState: genl.SyncSource, DiskState: genl.Inconsistent}
@@ -22,7 +22,7 @@ func syncing(name string) control.Resource {
 
 func inSyncAll(name string) control.Resource {
 	r := sample()
-	r.Name, r.Facts.KeepsHistory = name, true
+	r.Name = name
 	r.Connections[0].PeerDevices[0] = control.PeerDevice{Conf: control.NewPeerDeviceConf(), Info: genl.PeerDeviceInfo{ReplState: genl.Established, DiskState: genl.UpToDate}}
 	return r
 }

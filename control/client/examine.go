@@ -8,6 +8,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/netlink"
+	"github.com/urbd/urbd/internal/release"
 )
 
 // examinePatience is how long Examine waits. The daemon itself gives up on the thread of a resource
@@ -46,4 +47,13 @@ func ExamineNamed(names ...string) ([]control.Resource, error) {
 		return nil, err
 	}
 	return slices.DeleteFunc(t.Resources, func(r control.Resource) bool { return len(names) > 0 && !slices.Contains(names, r.Name) }), nil
+}
+
+// CheckLevel returns a *release.Refusal if the running daemon is more than one release away. It returns nil if no daemon
+// answers.
+func CheckLevel() error {
+	if _, err := Examine(""); release.IsRefusal(err) {
+		return err
+	}
+	return nil
 }

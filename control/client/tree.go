@@ -9,6 +9,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/netlink"
+	"github.com/urbd/urbd/internal/release"
 )
 
 // Tree is what the daemon has, put together from its dumps.
@@ -54,25 +55,17 @@ func Load(client *netlink.Client, name string) (*Tree, error) {
 	return tr, nil
 }
 
-// LoadFacts is Load with the Facts of all objects, from a single look at each resource. A daemon
-// before 0.3 has none to give. Its resources are returned without them, so that health can name them in its finding.
+// LoadFacts is Load with the Facts of all objects, from a single look at each resource. It returns a *release.Refusal
+// if the daemon is more than one release away. Load does not, so that DRBD's commands can still take such a daemon down.
 func LoadFacts(client *netlink.Client, name string) (*Tree, error) {
-	tr, err := loadAtOnce(client, genl.CmdGetFacts, name)
-	if isUnknownCommand(err) {
-		return Load(client, name)
-	}
-	return tr, err
+	return loadAtOnce(client, genl.CmdGetFacts, name)
 }
 
 // ConfirmPrimary is LoadFacts for a promoter, which asks several times a second. A Primary also asks its voters for a
 // lease, and a later call finds their answer in the Facts. It does not say whether block devices are open, and has
 // nothing about the log or the folder of the votes.
 func ConfirmPrimary(client *netlink.Client, name string) (*Tree, error) {
-	tr, err := loadAtOnce(client, genl.CmdConfirmPrimary, name)
-	if isUnknownCommand(err) {
-		return nil, ErrOlderDaemon
-	}
-	return tr, err
+	return loadAtOnce(client, genl.CmdConfirmPrimary, name)
 }
 
 func isUnknownCommand(err error) bool {
@@ -93,11 +86,29 @@ func loadAtOnce(client *netlink.Client, cmd genl.Command, name string) (*Tree, e
 		}
 		return nil // A later release may tell of more kinds of objects.
 	})
+	if isUnknownCommand(err) {
+		err = release.Accept("the daemon", release.TooOld)
+	} else if err == nil {
+		err = tr.acceptLevel(name)
+	}
 	if err != nil {
 		return nil, err
 	}
 	tr.sort()
 	return tr, nil
+}
+
+// acceptLevel finds nothing to refuse if the daemon lacks the one resource that it was asked for.
+func (t *Tree) acceptLevel(name string) error {
+	if name == "" && len(t.Resources) == 0 {
+		return t.ofNode.AcceptLevel()
+	}
+	for i := range t.Resources {
+		if err := t.Resources[i].Facts.AcceptLevel(); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // VoteFolder returns facts that have what LoadFacts has learned of the folder of the node's votes.

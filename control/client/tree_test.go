@@ -10,26 +10,30 @@ import (
 	"github.com/urbd/urbd/control/controltest"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/netlink"
+	"github.com/urbd/urbd/internal/release"
 )
 
-// olderDaemon refuses CmdGetFacts as the releases do that don't know it.
-type olderDaemon struct{ netlink.Handler }
-
-func (d olderDaemon) Dump(ctx context.Context, from netlink.Peer, m *genl.Message, send func(*genl.Message) error) error {
-	if m.Command == genl.CmdGetFacts {
-		return &netlink.Error{Errno: unix.EOPNOTSUPP, Text: "command 129 is not a request"}
-	}
-	return d.Handler.Dump(ctx, from, m, send)
+// otherDaemon answers each dump with the next facts of a channel. With nil it does not know CmdGetFacts.
+type otherDaemon struct {
+	netlink.Handler
+	facts chan *genl.ResourceFacts
 }
 
-// New tools meet an older daemon in the middle of an upgrade. They get the states without the facts.
-func TestLoadFactsFromAnOlderDaemon(t *testing.T) {
+func (d otherDaemon) Dump(_ context.Context, _ netlink.Peer, _ *genl.Message, send func(*genl.Message) error) error {
+	facts := <-d.facts
+	if facts == nil {
+		return &netlink.Error{Errno: unix.EOPNOTSUPP, Text: "command 129 is not a request"}
+	}
+	answer := genl.NewMessage(genl.CmdGetResources, genl.NoMinor, uint32(genl.NoError))
+	answer.PutContext(genl.Named("r0"))
+	answer.Put(facts)
+	return send(answer)
+}
+
+func TestLoadFactsGoesByTheLevel(t *testing.T) {
 	controltest.Isolate(t)
-	backend := &controltest.Fake{}
-	backend.Set(func(all *[]control.Resource) {
-		*all = []control.Resource{{Name: "r0", Facts: genl.ResourceFacts{Examined: true}, Devices: []control.Device{{Minor: 7}}}}
-	})
-	server, err := netlink.Listen(olderDaemon{control.New(backend, func(err error) { t.Error(err) })})
+	daemon := otherDaemon{control.New(&controltest.Fake{}, func(err error) { t.Error(err) }), make(chan *genl.ResourceFacts, 1)}
+	server, err := netlink.Listen(daemon)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,8 +46,21 @@ func TestLoadFactsFromAnOlderDaemon(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	got, err := LoadFacts(client, "")
-	if err != nil || len(got.Resources) != 1 || len(got.Resources[0].Devices) != 1 || got.Resources[0].Facts.Examined {
-		t.Errorf("got %+v, %v", got, err)
+	for name, c := range map[string]struct {
+		facts *genl.ResourceFacts
+		want  release.Level // TooOld stands for a refusal.
+	}{
+		"0.2":          {nil, release.TooOld},
+		"0.4":          {&genl.ResourceFacts{Examined: true, KeepsHistory: true}, release.TooOld},
+		"0.5":          {&genl.ResourceFacts{Examined: true, KeepsHistory: true, Encrypts: true}, release.Level05},
+		"this release": {genl.ResourceFacts{}.WithLevel(), release.Current},
+		"the next one": {&genl.ResourceFacts{Level: release.Newest}, release.Newest},
+		"a later one":  {&genl.ResourceFacts{Level: release.Newest + 1}, release.TooOld},
+	} {
+		daemon.facts <- c.facts
+		got, err := LoadFacts(client, "")
+		if c.want == release.TooOld && !release.IsRefusal(err) || c.want != release.TooOld && (err != nil || got.Resources[0].Facts.Level != c.want) {
+			t.Errorf("%s: got %+v, %v", name, got, err)
+		}
 	}
 }

@@ -1,14 +1,17 @@
 package genl
 
-import "github.com/urbd/urbd/replication/state"
+import (
+	"github.com/urbd/urbd/internal/release"
+	"github.com/urbd/urbd/replication/state"
+)
 
 // The sets of this file are urbd's own. They explain the states that DRBD's sets report, and are
 // sent only in answer to CmdGetFacts. Amounts are in sectors, and dates in seconds since 1970.
 
 // ResourceFacts explain the state of a resource.
 type ResourceFacts struct {
-	// Examined is true in every answer to CmdGetFacts. Where it is false, all facts are unknown.
-	Examined bool `nla:"1,examined"`
+	// Level is that of the daemon. Package client has accepted it before anybody sees the other facts.
+	Level release.Level `nla:"48,level"`
 	// Unresponsive says that the resource's thread did not answer. The states are the last known ones.
 	Unresponsive bool `nla:"2,unresponsive"`
 	// Recovering says why I/O has not gone on since the daemon was restarted; it is empty if I/O has.
@@ -23,8 +26,6 @@ type ResourceFacts struct {
 	// VotesGone says that the votes which were stored for the resource are no longer in the folder.
 	VotesGone bool `nla:"7,votes_gone"`
 
-	// KeepsHistory says that the daemon tells of errors and slowness that are over. A daemon before 0.4 does not.
-	KeepsHistory bool `nla:"8,keeps_history"`
 	// Logged has the warnings and errors that the daemon has logged, as one JSON object on each line.
 	Logged string `nla:"9,logged,max=4096"`
 	// MayPromote says that this node is Primary, or could become it as far as it knows without asking its peers.
@@ -36,8 +37,6 @@ type ResourceFacts struct {
 	// CannotGrowInUse says that the kernel cannot resize a block device, so that a Primary's volume grows only while it is closed.
 	CannotGrowInUse bool `nla:"42,cannot_grow_in_use"`
 
-	// Encrypts says that the daemon encrypts without certificates, and knows the option require-encryption.
-	Encrypts bool `nla:"32,encrypts"`
 	// LocalFlush says that the daemon answers a flush without its peers, and so keeps no record.
 	LocalFlush bool `nla:"40,local_flush"`
 	// Restore is what the node knows of the last restore, in JSON. control.Resource.Restore decodes it.
@@ -47,6 +46,24 @@ type ResourceFacts struct {
 	// the mappings and mounts that still hold a device which a forced demotion has taken away.
 	StaleUsers     string `nla:"60,stale_users,max=512"`
 	ThrownOutUsers string `nla:"61,thrown_out_users,max=512"`
+
+	// For release 0.5 only: its tools go by these three, and its daemon is known by the last.
+	Examined     bool `nla:"1,examined"`
+	KeepsHistory bool `nla:"8,keeps_history"`
+	Encrypts     bool `nla:"32,encrypts"`
+}
+
+// WithLevel returns the facts as this daemon sends them.
+func (f ResourceFacts) WithLevel() *ResourceFacts {
+	f.Level = release.Current
+	f.Examined, f.KeepsHistory, f.Encrypts = true, true, true
+	return &f
+}
+
+// AcceptLevel completes the Level of facts that a daemon has sent, and returns a *release.Refusal if it is too far away.
+func (f *ResourceFacts) AcceptLevel() error {
+	f.Level = release.Of(f.Level, f.Encrypts)
+	return release.Accept("the daemon", f.Level)
 }
 
 // DeviceFacts explain the state of a volume on this node.
@@ -146,15 +163,15 @@ type ConnectionFacts struct {
 	PrimaryReturns bool `nla:"24,primary_returns"`
 
 	// SecretIsUnchecked says that there is a shared-secret, and that a peer can connect without it by not encrypting.
-	// SecretIsPublic says that it is the secret of the example that urbd was shipped with until 0.4.
+	// SecretIsPublic says that it is the secret of the example that urbd's first releases were shipped with.
 	SecretIsUnchecked bool `nla:"32,secret_is_unchecked"`
 	SecretIsPublic    bool `nla:"33,secret_is_public"`
 
-	// Cause is what Reason says, for programs. A daemon of 0.4 sends only Reason.
+	// Cause is what Reason says, for programs.
 	Cause state.Cause `nla:"40,cause"`
 
 	// ServiceNote is what the promoter of a connected peer has said last, in JSON. It is "{}" if no promoter is heard from
-	// there, and empty if the peer's release does not tell.
+	// there, and empty if the peer has not told.
 	ServiceNote string `nla:"41,service_note,max=3900"`
 }
 

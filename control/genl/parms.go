@@ -64,7 +64,7 @@ func (m *Message) Context() (CfgContext, error) {
 // CfgReply is struct drbd_cfg_reply: lines that say why.
 type CfgReply struct {
 	InfoText []string `nla:"1,info_text"`
-	// Cause is urbd's own. It tells apart what one return code stands for. A daemon of 0.4 names none.
+	// Cause is urbd's own. It tells apart what one return code stands for.
 	Cause state.Cause `nla:"40,cause,omitzero"`
 }
 

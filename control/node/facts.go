@@ -50,7 +50,7 @@ func (r *resource) examine(used map[uint32]bool) control.Resource {
 	r.journalExposed(s)
 	r.reviewCertificates()
 	out := r.snapshotOf(s, used, r.socketPaths())
-	out.Facts = genl.ResourceFacts{Examined: true, Unresponsive: x == nil, KeepsHistory: true, Encrypts: true, MayPromote: x != nil && s.MayWrite.OK()}
+	out.Facts = genl.ResourceFacts{Unresponsive: x == nil, MayPromote: x != nil && s.MayWrite.OK()}
 	out.Facts.LocalFlush = r.n.cfg.LocalFlush
 	out.Facts.CannotGrowInUse = r.n.hasFixedSizes()
 	addSecretFacts(&out)

@@ -57,7 +57,7 @@ func (r *resource) sendServiceNote(peer uint8, note jsontext.Value) {
 	_ = r.sendNote(ctx, peer, topicService, note) // The next one follows in a second.
 }
 
-// onServiceNote runs on the engine's thread. A node without a promoter says so, or it would pass for an older release.
+// onServiceNote runs on the engine's thread. A node without a promoter says so, or it would pass for one that has not told yet.
 func (r *resource) onServiceNote(from uint8, text []byte) {
 	if len(text) <= genl.MaxServiceNote && jsontext.Value(text).IsValid(jsonform.Options) && r.serviceNotes.take(from, string(text), time.Now()) {
 		go r.sendServiceNote(from, jsontext.Value(noPromoter))

@@ -97,7 +97,7 @@ func (n *Node) addVoteFacts(look *folderLook, all []control.Resource) {
 
 // ExamineVoteFolder returns the facts about the folder of the votes, for a node that has no resource to carry them.
 func (n *Node) ExamineVoteFolder() genl.ResourceFacts {
-	none := []control.Resource{{Facts: genl.ResourceFacts{Examined: true, Encrypts: true}}}
+	none := make([]control.Resource, 1)
 	if n.keepsVotes() {
 		n.addVoteFacts(n.lookAtVotes(), none)
 	}

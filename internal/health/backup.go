@@ -51,7 +51,6 @@ func (j *judge) ageOfBackup(b *farcopy.Backup) {
 	if s.Damaged > 0 {
 		j.note("Some states of the backup are damaged. 'urbdadm backup %s --list' names them.", j.r.Name)
 	}
-	// A unit of 0.4 hands on any date.
 	hasState := !s.Newest.IsZero() && s.Newest.Sub(j.Now) < tolerance
 	text := fmt.Sprintf("No state of this resource that can be restored is known in %s.", b.Folder)
 	if hasState {

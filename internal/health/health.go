@@ -125,12 +125,9 @@ type judge struct {
 // thisNode stands for the name of this node in sentences, and in commands if the name is not known.
 const thisNode = "this node"
 
-// Judge judges a resource. Without the resource's Facts it judges by the states alone.
+// Judge judges a resource.
 func Judge(r *control.Resource, in Context) Report {
 	in.Node = cmp.Or(in.Node, thisNode)
-	if !r.Facts.KeepsHistory {
-		return ofOlderDaemon(in.Node, r)
-	}
 	j := &judge{Context: in, r: r, log: logbook.Decode(r.Facts.Logged), scrubbed: r.Scrubs(),
 		report: Report{Name: r.Name, Role: r.Info.Role.String(), Volumes: []Volume{}, Notes: []string{}, Symptoms: map[Kind]Level{}}}
 	for i := range r.Devices {
@@ -175,17 +172,6 @@ func Down(node, name string, level Level) Report {
 	f.Advise("Bring it up.", Adm(node, "up", name))
 	return Report{Name: name, Level: level, State: "The resource is not up on this node.", Volumes: []Volume{}, Notes: []string{}, Findings: []Finding{f},
 		Checks: []Check{{Name: checkRules[0].name, Result: Failed, Text: checkRules[0].text}}}
-}
-
-// ofOlderDaemon is the report of a resource whose daemon is older than 0.4. The checks rest on facts that such a
-// daemon does not tell, so none of them is made.
-func ofOlderDaemon(node string, r *control.Resource) Report {
-	f := Finding{Kind: NotChecked, Level: Warning, Reason: "The daemon is older than 0.4, so nothing was checked.", Doing: doingNothing,
-		Risk: "Trouble with " + r.Name + " goes unreported. Only 'urbdadm status' shows its state."}
-	f.Advise("Upgrade by way of 0.4: install that release on all nodes, and then this one.")
-	return Report{Name: r.Name, Role: r.Info.Role.String(), Level: f.Level, State: "The state of the resource on " + node + " is not known.",
-		Volumes: []Volume{}, Notes: []string{}, Findings: []Finding{f}, Symptoms: map[Kind]Level{f.Kind: f.Level},
-		Checks: []Check{{Name: checkRules[0].name, Result: Unknown, Text: checkRules[0].text}}}
 }
 
 // NeedsAdministrator reports whether a finding will not go away by itself.

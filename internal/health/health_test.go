@@ -26,7 +26,7 @@ type scene struct {
 // newScene is a healthy resource of two or three nodes, in which alpha is Secondary.
 func newScene(nodes int) scene {
 	conf := controltest.NewDiskConf()
-	r := &control.Resource{Name: "r0", Opts: controltest.NewResourceOpts(), Info: genl.ResourceInfo{Role: genl.RoleSecondary}, Facts: genl.ResourceFacts{Examined: true, KeepsHistory: true},
+	r := &control.Resource{Name: "r0", Opts: controltest.NewResourceOpts(), Info: genl.ResourceInfo{Role: genl.RoleSecondary}, Facts: genl.ResourceFacts{},
 		Devices: []control.Device{{Disk: &conf, Stats: genl.DeviceStatistics{Size: 512 * mib},
 			Info: genl.DeviceInfo{DiskState: genl.UpToDate, HasQuorum: true, BackingDevPath: "/dev/sda"}}}}
 	for i, name := range []string{"beta", "gamma"}[:nodes-1] {
@@ -76,7 +76,6 @@ func TestJudge(t *testing.T) {
 		kinds  string
 		says   []string
 	}{
-		{"a daemon before 0.4", 2, func(s scene) { s.Facts.KeepsHistory = false; lose(s.beta, genl.Connecting, state.CauseNone) }, Warning, "not-checked", []string{"by way of 0.4"}},
 		{"all is well", 2, func(scene) {}, OK, "", []string{"Good copies in reach: 2 of 2"}},
 		{"a client", 3, func(s scene) { s.disk.Info.DiskState, s.disk.Info.IntentionalDiskless = genl.Diskless, true }, OK, "", []string{"2 of 2"}},
 		{"a peer is a client", 3, func(s scene) { s.onGamma.Info.DiskState, s.onGamma.Conf.Bitmap = genl.Diskless, false }, OK, "", []string{"2 of 2"}},

@@ -77,7 +77,7 @@ func (j *judge) isOldPrimary(c *control.Connection) bool {
 	// A third node is only told that the connection is given up.
 	_, hasOtherReason := remedyFor(c)
 	wasPrimary := c.Facts.MetAsPrimary || isStandAlone(c) && c.Facts.LastRole == genl.RolePrimary
-	leftAsPrimary := wasPrimary && !c.Net.TwoPrimaries && !hasOtherReason && !hasUnnamedCause(c) && c.Facts.Cause != state.CauseDisconnect
+	leftAsPrimary := wasPrimary && !c.Net.TwoPrimaries && !hasOtherReason && c.Facts.Cause != state.CauseDisconnect
 	wasRefused := c.Facts.Cause == state.CauseTwoPrimaries || leftAsPrimary
 	return wasRefused && j.rightfulPrimary() != ""
 }

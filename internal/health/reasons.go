@@ -89,12 +89,6 @@ func remedyFor(c *control.Connection) (r remedy, found bool) {
 	return anyRemedy, false
 }
 
-// hasUnnamedCause reports whether the daemon tells why a connection is down only as a text, as one of 0.4 does. The
-// cause may then be any.
-func hasUnnamedCause(c *control.Connection) bool {
-	return c.Facts.Cause == state.CauseNone && reasonOf(c) != ""
-}
-
 // fill puts the names in. A command with PEER in it is repeated for each of them.
 func (r remedy) fill(resource, node string, peers []string) (text string, commands []Command) {
 	for _, pattern := range r.commands {

@@ -3,7 +3,6 @@ package health
 import (
 	"net/netip"
 	"reflect"
-	"slices"
 	"strings"
 	"testing"
 
@@ -63,25 +62,6 @@ func TestRewordingChangesNoFinding(t *testing.T) {
 					if got := s.judgeWorded(text); !reflect.DeepEqual(got, want) || IsDownForSmallDisk(s.beta) != small {
 						t.Fatalf("%s, %v, cause %d: the text %q makes\n%+v\nof\n%+v", name, conn, cause, text, got, want)
 					}
-				}
-			}
-		}
-	}
-}
-
-// A daemon of 0.4 names no cause. Its text is shown, and nobody is told to give up anything on a guess.
-func TestTextWithoutCauseGetsGeneralAdvice(t *testing.T) {
-	for name, newScene := range apart {
-		for conn, advice := range map[genl.Conn]string{genl.StandAlone: "urbdadm connect r0:beta", genl.Connecting: "Check that beta is running"} {
-			for _, text := range wordings {
-				s := newScene()
-				lose(s.beta, conn, state.CauseNone)
-				s.beta.Facts.Reason = text
-				isGeneral := func(f Finding) bool {
-					return f.Kind == NotConnected && strings.Contains(f.Reason, strings.TrimRight(text, "!")) && strings.Contains(f.Next, advice)
-				}
-				if findings := s.judge().Findings; !slices.ContainsFunc(findings, isGeneral) {
-					t.Errorf("%s, %v, %q: %+v", name, conn, text, findings)
 				}
 			}
 		}

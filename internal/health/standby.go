@@ -14,7 +14,7 @@ import (
 
 // standbys are the connected peers whose disks would let them run the service.
 type standbys struct {
-	ready   []string // They would take it over, or have a release that does not tell.
+	ready   []string // They would take it over, or have not told yet.
 	failed  []string // Those of ready on which it has failed lately.
 	unfit   []string // They have an objection.
 	reasons []string // A sentence for each peer that is not ready.

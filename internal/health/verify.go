@@ -51,7 +51,7 @@ func whatKeepsBothVersions(p peer) string {
 }
 
 // markedAsDifferent is the finding for bits in the bitmap between two good disks. A verify sets such bits if one of the
-// nodes runs kernel DRBD, or has run urbd before 0.4 during the verify.
+// nodes runs kernel DRBD. They also last from the verifies of early releases.
 func (j *judge) markedAsDifferent(v *volume, p peer) Finding {
 	f := v.finding(BlocksDiffer, Warning, p.name())
 	f.Reason = fmt.Sprintf("%s of %s are marked as different on %s, as a verify with kernel DRBD or an older urbd leaves them. Both disks count as UpToDate.",

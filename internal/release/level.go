@@ -12,7 +12,10 @@
 // release has stored still opens.
 package release
 
-import "fmt"
+import (
+	"errors"
+	"fmt"
+)
 
 // Level counts urbd's releases. It is not DRBD's protocol level, which two nodes agree on as well.
 type Level uint32
@@ -67,6 +70,12 @@ func Accept(partner string, level Level) error {
 type Refusal struct {
 	Partner string
 	Level   Level
+}
+
+// IsRefusal reports whether err has a *Refusal.
+func IsRefusal(err error) bool {
+	_, isRefusal := errors.AsType[*Refusal](err)
+	return isRefusal
 }
 
 func (r *Refusal) Error() string {

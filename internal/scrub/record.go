@@ -65,8 +65,8 @@ func isSameRun(a, b *control.Scrub) bool {
 // highestID is a date in the year 36812. A scrub gets a higher ID than the one before, so there has to be room above it.
 const highestID = 1 << 40
 
-// withoutAbsurd drops the scrubs that no daemon can have made. A file of 0.4 has no checksum, and 0.4 passes on whatever it
-// has read. A scrub that is merely wrong is harmless once the next one has ended, because that gets a higher ID.
+// withoutAbsurd drops the scrubs that no daemon can have made. A file of 0.4 has no checksum, and its reader passes it on to
+// the peers. A scrub that is merely wrong is harmless once the next one has ended, because that gets a higher ID.
 func withoutAbsurd(all control.Scrubs) control.Scrubs {
 	states := []control.ScrubState{control.ScrubRunning, control.ScrubWaiting, control.ScrubStopped, control.ScrubAsking, control.ScrubFinished}
 	for slot := range slots {

@@ -87,7 +87,7 @@ func (v *View) checkPrograms() error {
 		needed |= vol.Good
 	}
 	if unable := needed & v.Connected &^ v.Able; unable != 0 {
-		return obstacle(v.name(first(unable)) + " runs kernel DRBD or urbd before 0.4, which cannot take part in a scrub")
+		return obstacle(v.name(first(unable)) + " runs kernel DRBD, which cannot take part in a scrub")
 	}
 	return nil
 }

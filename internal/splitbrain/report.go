@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/urbd/urbd/control"
-	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/health"
 	"github.com/urbd/urbd/internal/prose"
@@ -28,10 +27,6 @@ func Report(w io.Writer, r *control.Resource, self string) {
 		}
 	}
 	if found {
-		return
-	}
-	if !r.Facts.Examined {
-		fmt.Fprintf(w, "It is not known whether %s has a split brain, because %v.\n", r.Name, client.ErrOlderDaemon)
 		return
 	}
 	fmt.Fprintf(w, "%s: no split brain is known on %s.\n", r.Name, self)

@@ -1,11 +1,13 @@
 package check
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/urbd/urbd/internal/cli/build"
+	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/scripts/gotool"
 )
 
@@ -53,8 +55,11 @@ func TestREADMEHasTheMeasuredFigures(t *testing.T) {
 
 func TestReleasesHaveTheirNames(t *testing.T) {
 	var want [][]string
-	for _, commit := range gotool.Releases {
-		want = append(want, []string{build.Name(commit), commit})
+	for i, commit := range gotool.Releases {
+		want = append(want, []string{fmt.Sprintf("0.%d", i+1), commit})
+	}
+	if release.Current.String() != build.Current {
+		t.Errorf("this tree is %s, and has the level of %v", build.Current, release.Current)
 	}
 	want = append(want, []string{build.Current, "this tree"})
 	if got := tableBelow(t, "CHANGELOG.md", "Releases"); !slices.EqualFunc(got, want, slices.Equal) {

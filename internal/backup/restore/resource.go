@@ -153,12 +153,6 @@ func (r *Resource) Remember(ctx context.Context, next control.Restore) error {
 			return fmt.Errorf("volume %d of %s has come into use by one of these: %s. Stop that first", d.Volume, r.name, d.Facts.Clients)
 		}
 	}
-	if r.now.Facts.Restore == "" {
-		if isBeginning {
-			r.warn("The daemon is of an earlier release, and would not remember an unfinished restore. Let no backup run meanwhile.")
-		}
-		return nil
-	}
 	next.Turn = r.last.Turn
 	text, err := jsonform.Marshal(next)
 	if err == nil {
@@ -191,7 +185,7 @@ func (r *Resource) awaitStored(ctx context.Context, isBeginning bool) error {
 		case !f.IsStored || len(f.Awaited) > 0 || isBeginning && len(f.Silent) > 0 && waited < greetingPatience:
 			continue
 		case isBeginning && len(f.Silent) > 0:
-			r.warn("Kernel DRBD and urbd 0.4 would not remember an unfinished restore. Let no backup run meanwhile on: %s.", strings.Join(f.Silent, ", "))
+			r.warn("Kernel DRBD would not remember an unfinished restore. Let no backup run meanwhile on: %s.", strings.Join(f.Silent, ", "))
 		}
 		if trouble != nil && !isBeginning {
 			r.warn("The restore is over, but %v.", trouble)

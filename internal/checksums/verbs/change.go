@@ -115,8 +115,6 @@ func ask(minor uint32, change genl.ChecksumsChange) (answer, error) {
 	reply, err := daemon.Do(m)
 	refused, isRefused := errors.AsType[*netlink.Error](err)
 	switch {
-	case isRefused && refused.Errno == unix.EOPNOTSUPP:
-		return answer{}, errors.New("the daemon is older than 0.5, and keeps no checksums. Run 'urbd upgrade' first")
 	case isRefused && refused.Errno == unix.EPERM:
 		return answer{}, errors.New("only root may change the checksums. Repeat the command with sudo")
 	case err != nil:

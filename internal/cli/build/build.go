@@ -11,9 +11,6 @@ import (
 // Current is the name of the release that this tree is, or is going to be. The Makefile reads this line.
 const Current = "0.6"
 
-// earlier has the names of the releases whose programs call themselves by their commit.
-var earlier = map[string]string{"de80b0e": "0.1", "32a18c2": "0.2", "7250e22": "0.3", "9bcac14": "0.4", "bec63c9": "0.5"}
-
 // Version returns given, which is what the Makefile has passed to the linker. go install passes nothing. The
 // version is then the tag that the go command has recorded, or else Current and the commit.
 func Version(given string) string {
@@ -35,32 +32,6 @@ func versionOf(info *debug.BuildInfo) string {
 		return Current + "+g" + revision[:min(len(revision), 8)]
 	}
 	return Current
-}
-
-// Name returns the name of the release that another program has given as its version. Releases before 0.4 give their
-// commit. Any other version is returned as it is.
-func Name(version string) string {
-	commit := version
-	if m := pseudo().FindStringSubmatch(version); m != nil {
-		commit = m[2]
-	}
-	if name := earlier[commit[:min(len(commit), 7)]]; name != "" && !strings.HasSuffix(version, "dirty") {
-		return name
-	}
-	return version
-}
-
-// byCommit matches the versions that programs before 0.4 have without a tag: their commit, or "devel".
-var byCommit = pattern.Lazy(`^([0-9a-f]{7,40}(-dirty)?|devel)$`)
-
-// before04 matches the names and tags of the releases before 0.4.
-var before04 = pattern.Lazy(`^v?0\.[0-3]\b`)
-
-// IsBefore04 reports whether the version that another program has given is that of a build before release 0.4.
-// Later builds name their release, so a commit that is no release counts as older.
-func IsBefore04(version string) bool {
-	name := Name(version)
-	return before04().MatchString(name) || byCommit().MatchString(name)
 }
 
 // Revision returns the commit, and when it was made; "" where nobody recorded it.

@@ -30,26 +30,3 @@ func TestVersions(t *testing.T) {
 		t.Errorf("the linker's word: %s", v)
 	}
 }
-
-func TestEarlierReleasesHaveNames(t *testing.T) {
-	for version, want := range map[string]string{
-		"de80b0e": "0.1", "32a18c2a": "0.2", "7250e22c": "0.3", "v0.0.0-20261221110000-7250e22c1234": "0.3",
-		"7250e22c-dirty": "7250e22c-dirty", "0.4+g12345678": "0.4+g12345678", "next": "next", "": "",
-	} {
-		if got := Name(version); got != want {
-			t.Errorf("%q is called %q, want %q", version, got, want)
-		}
-	}
-}
-
-func TestIsBefore04(t *testing.T) {
-	for version, want := range map[string]bool{
-		"de80b0e": true, "7250e22c": true, "7250e22c-dirty": true, "1234abcd": true, "devel": true, "v0.3": true, "0.3.1": true,
-		"v0.0.0-20261221110000-7250e22c1234": true, "v0.0.0-20261221110000-1234abcd1234+dirty": true,
-		"9bcac146": false, "0.4": false, "0.4+g12345678": false, "0.30": false, "1.0.3": false, "next": false, Version(""): false,
-	} {
-		if got := IsBefore04(version); got != want {
-			t.Errorf("%q: %v, want %v", version, got, want)
-		}
-	}
-}

@@ -20,6 +20,7 @@ import (
 	"github.com/urbd/urbd/internal/health"
 	"github.com/urbd/urbd/internal/health/machine"
 	"github.com/urbd/urbd/internal/ondisk/votes"
+	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/internal/verb"
 	"github.com/urbd/urbd/transport/ktls"
 )
@@ -47,6 +48,9 @@ func (c command) doctor() int {
 	running := daemon.Resources
 	if errors.Is(err, client.ErrSilent) { // The checks are also meant for a machine where no daemon runs yet.
 		findings = append(findings, machine.Finding{Check: "daemon", Fatal: true, Problem: "The daemon runs, but does not answer.", Remedy: "See: urbdadm health"})
+	}
+	if release.IsRefusal(err) {
+		findings = append(findings, machine.Finding{Check: "daemon", Fatal: true, Problem: "The tools cannot be used, because " + err.Error() + ".", Remedy: "See: urbd upgrade --help"})
 	}
 	disks, unreadable := lowerDisks(targets)
 	findings = slices.Concat(findings, []machine.Finding{m.Ublk(volumes, err == nil), m.Udev()}, configuration, socketFileFindings(conf), unreadable,

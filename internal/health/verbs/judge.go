@@ -20,6 +20,7 @@ import (
 	"github.com/urbd/urbd/internal/health/allnodes"
 	"github.com/urbd/urbd/internal/jsonform"
 	"github.com/urbd/urbd/internal/proc/systemd"
+	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/internal/service/servicefile"
 	"github.com/urbd/urbd/internal/verb"
 )
@@ -43,6 +44,11 @@ func (c command) judge(names []string, salt string) health.NodeReport {
 	loading.Wait()
 	answer := health.NodeReport{Node: j.conf.Node, Problems: []string{}, Commands: []health.Command{}, Resources: []health.Report{}}
 	j.judgeConfiguration(&answer, confErr, len(resources))
+	if release.IsRefusal(daemonErr) {
+		answer.AddProblem(health.Warning, "Nothing was checked, because "+daemonErr.Error()+". Until then only 'urbdadm status' shows the state of the resources.")
+		answer.Summary = "The state of the resources is not known."
+		return answer
+	}
 	if daemonErr != nil && j.starting["urbd.service"] {
 		answer.AddProblem(health.Critical, "systemd has not finished starting the daemon. Ask again in a moment. If it lasts, 'systemctl list-jobs' shows what systemd waits for, and 'journalctl -u urbd' what fails.")
 		answer.Summary = "The daemon does not answer."

@@ -2,13 +2,11 @@ package e2e
 
 import (
 	"fmt"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
-	"github.com/urbd/urbd/scripts/gotool"
 	"github.com/urbd/urbd/scripts/lab"
 	"github.com/urbd/urbd/scripts/test/native"
 )
@@ -140,27 +138,6 @@ func TestResyncAfterCrashInACluster(t *testing.T) {
 	c.InSync()
 	scrub(t, alpha, awaitSaved(t, alpha, mib), 0)
 	c.InSync()
-	diskHas(t, 0, pattern(0, 2*mib), alpha, beta)
-}
-
-// 0.4 does not say which of its marks are guesses, like kernel DRBD. Its target saves the rotten block all the same.
-func TestResyncFromCrashed04(t *testing.T) {
-	released := native.Release(t, gotool.Release04)
-	c := native.New(t, native.Options{DiskMB: 16, NoTimeouts: true, Program: filepath.Join(released, "urbd")})
-	alpha, beta := c.Nodes[0], c.Nodes[1]
-	beta.Run("urbdadm", "down", r0)
-	beta.Program = ""
-	beta.Restart()
-	beta.Run("urbdadm", "up", r0)
-	c.InSync()
-	fill(t, c, 2).Close()
-	crash(c, alpha)
-	put(t, alpha.Disk(0), rotten(1), mib+block)
-	returnAsSource(t, c, 0, pattern(0, block))
-	command := awaitSaved(t, beta, mib+block)
-	alpha.Run("urbdadm", "secondary", r0)
-	promote(t, beta)
-	scrub(t, beta, command, 0)
 	diskHas(t, 0, pattern(0, 2*mib), alpha, beta)
 }
 

@@ -20,7 +20,7 @@ type Volume func(ctx context.Context, r look.Request, data []byte) (look.Result,
 var (
 	ErrInterrupted = errors.New("a role, a connection or a disk has changed meanwhile, or applications needed the range")
 	ErrNoGoodDisk  = errors.New("no UpToDate disk is in reach")
-	ErrUnsupported = errors.New("a node with an UpToDate disk runs kernel DRBD, or urbd before 0.4")
+	ErrUnsupported = errors.New("a node with an UpToDate disk runs kernel DRBD")
 	ErrNotPrimary  = errors.New("this node is not the only Primary")
 	ErrOutOfRange  = errors.New("the range is not whole blocks within the volume")
 )

@@ -202,8 +202,6 @@ func (c *scrubCall) ask(p *genl.ScrubParms) (control.Scrubs, error) {
 	reply, err := daemon.Do(m)
 	refused, isRefused := errors.AsType[*netlink.Error](err)
 	switch {
-	case isRefused && refused.Errno == unix.EOPNOTSUPP:
-		return control.Scrubs{}, client.ErrOlderDaemon
 	case isRefused && refused.Errno == unix.EPERM:
 		return control.Scrubs{}, errors.New("only root may begin or stop a scrub. Repeat the command with sudo")
 	case err != nil:

@@ -11,6 +11,7 @@ import (
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/netlink"
 	"github.com/urbd/urbd/internal/health"
+	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/internal/service/promoter/rules"
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
@@ -35,7 +36,7 @@ func (d *daemon) look(name string) (r *control.Resource, err error) {
 		d.client = nil
 	}
 	switch {
-	case errors.Is(err, client.ErrOlderDaemon):
+	case release.IsRefusal(err):
 		return nil, err
 	case err != nil:
 		return nil, fmt.Errorf("the daemon does not answer: %w", err)

@@ -51,8 +51,8 @@ func dropInName(resource string) string { return kept.DropIn.In("", resource) }
 
 var dropInPattern = pattern.Lazy(`^urbd-service-(.+)\.conf$`)
 
-// unitFiles returns the texts of systemd's files for a service and some members, by their paths. s may be nil. Release
-// 0.4 runs a service only if the files of its mounts and named units are exactly these.
+// unitFiles returns the texts of systemd's files for a service and some members, by their paths. s may be nil. The
+// promoter of the release before runs a service only if the files of its mounts and named units are exactly these.
 func unitFiles(resource string, s *servicefile.Service, found []members.Member) map[string]string {
 	if s == nil {
 		return nil

@@ -13,7 +13,7 @@ type Note struct {
 	Stays []Stay `json:"stays,omitempty"`
 }
 
-// ParseNote decodes genl.ConnectionFacts.ServiceNote. It returns nil for a peer whose release sends no notes.
+// ParseNote decodes genl.ConnectionFacts.ServiceNote. It returns nil for a peer that has sent no note.
 func ParseNote(text string) *Note {
 	if text == "" {
 		return nil

@@ -10,6 +10,7 @@ import (
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/cli/terminal"
 	"github.com/urbd/urbd/internal/health"
+	"github.com/urbd/urbd/internal/release"
 )
 
 // harmfulCommands says, for each command that may stop I/O, take away the only good copy, make a split brain or end
@@ -96,7 +97,10 @@ func (a *app) warnOfHarm(cmd *command, targets []target) (harmful bool) {
 		names = append(names, t.res.Name)
 	}
 	running, err := client.ExamineNamed(slices.Compact(names)...)
-	if err != nil {
+	if release.IsRefusal(err) {
+		terminal.Labelled(a.stderr, "warning", "It is not known whether this does harm, because "+err.Error()+".")
+		return true
+	} else if err != nil {
 		return false // The command itself says what is wrong with the daemon.
 	}
 	for _, t := range targets {

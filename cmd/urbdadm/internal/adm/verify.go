@@ -135,8 +135,6 @@ func (a *app) reportVerify(r *control.Resource, c *call) (code int) {
 	}
 	text := "The disks are equal."
 	switch f := &p.Facts; {
-	case !r.Facts.KeepsHistory:
-		code, text = exitVerifyIncomplete, "The result is not known, because "+client.ErrOlderDaemon.Error()+"."
 	case f.VerifyFound != 0:
 		code, text = exitVerifyDiffers, prose.Sectors(f.VerifyFound)+" differ."
 		if !f.VerifyIsThrough || f.VerifySkipped != 0 {

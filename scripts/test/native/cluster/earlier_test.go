@@ -14,7 +14,7 @@ import (
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-// This tree does not run beside the releases before 0.4. It opens what their programs have stored, and refuses them
+// This tree does not run beside the releases before 0.5. It opens what their programs have stored, and refuses them
 // without a loss.
 func TestEarlierReleases(t *testing.T) {
 	t.Run("0.1", func(t *testing.T) {
@@ -23,15 +23,18 @@ func TestEarlierReleases(t *testing.T) {
 		t.Run("meta data v09", func(t *testing.T) { metaDataOfFirstRelease(t, dir, "v09") })
 		t.Run("upgrade", func(t *testing.T) { upgradeOfFirstRelease(t, dir) })
 	})
-	for name, commit := range map[string]string{"0.2": gotool.Release02, "0.3": gotool.Release03} {
+	for name, commit := range map[string]string{"0.2": gotool.Release02, "0.3": gotool.Release03, "0.4": gotool.Release04} {
 		t.Run(name, func(t *testing.T) {
 			dir := native.Release(t, commit)
 			t.Run("meta data", func(t *testing.T) { metaDataOfCluster(t, dir) })
-			t.Run("upgrade", func(t *testing.T) { upgradeByWayOf04(t, dir, name) })
-			t.Run("peer", func(t *testing.T) { refusedPeer(t, dir) })
-			if commit == gotool.Release03 {
+			t.Run("upgrade", func(t *testing.T) { upgradeByWayOfEach(t, commit) })
+			t.Run("peer", func(t *testing.T) { refusedPeer(t, commit) })
+			if commit != gotool.Release02 {
 				t.Run("votes", func(t *testing.T) { storedVotes(t, versionIn(dir).daemon, thisVersion) })
-				t.Run("saved blocks", func(t *testing.T) { savedBlocks(t, versionIn(dir), thisTree) })
+				t.Run("saved blocks", func(t *testing.T) { savedBlocks(t, versionIn(dir), thisTree, false) })
+			}
+			if commit == gotool.Release04 {
+				t.Run("findings", func(t *testing.T) { storedFindings(t, dir) })
 			}
 		})
 	}
@@ -113,8 +116,8 @@ func metaDataOfCluster(t *testing.T, dir string) {
 }
 
 // refusesUpgrade has the command of the program "by" order an upgrade to the program "to", with and without force if
-// that command has the flag. The daemon has to serve on, and the refusal has to name the one that is too old.
-func refusesUpgrade(t *testing.T, n *native.Node, by, to, older string) {
+// that command has the flag. The daemon has to serve on, and the refusal has to have some words.
+func refusesUpgrade(t *testing.T, n *native.Node, by, to, words string) {
 	t.Helper()
 	orders := [][]string{{by, "upgrade", to}}
 	if by == "urbd" {
@@ -122,7 +125,7 @@ func refusesUpgrade(t *testing.T, n *native.Node, by, to, older string) {
 	}
 	for _, order := range orders {
 		said := n.Fails(order...).Stderr
-		if !strings.Contains(said, older+" is older than 0.4") || strings.Count(said, "by way of 0.4") != 1 {
+		if strings.Count(said, words) != 1 {
 			t.Errorf("%s: %v says: %s", n.Name, order, said)
 		}
 		if !n.Daemon().Running() {
@@ -131,6 +134,8 @@ func refusesUpgrade(t *testing.T, n *native.Node, by, to, older string) {
 	}
 }
 
+const tooOld = " runs urbd 0.4 or older, which does not work beside 0.6: upgrade it to 0.5 first"
+
 // refusesThisTree checks that a daemon of the program "old" does not hand over to this tree, whichever command asks.
 func refusesThisTree(t *testing.T, n *native.Node, old string) {
 	t.Helper()
@@ -138,9 +143,9 @@ func refusesThisTree(t *testing.T, n *native.Node, old string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	refusesUpgrade(t, n, "urbd", this, "the running daemon")
-	refusesUpgrade(t, n, old, this, "the running daemon")
-	if text := healthText(n); !strings.Contains(text, "older than 0.4") {
+	refusesUpgrade(t, n, "urbd", this, "the daemon"+tooOld)
+	refusesUpgrade(t, n, old, this, "the daemon"+tooOld)
+	if text := strings.Join(strings.Fields(healthText(n)), " "); !strings.Contains(text, "the daemon"+tooOld) {
 		t.Errorf("%s: health says\n%s", n.Name, text)
 	}
 }
@@ -158,32 +163,43 @@ func upgradeOfFirstRelease(t *testing.T, dir string) {
 	c.Each(func(n *native.Node) { n.Run("urbdadm", "up", r0) })
 	c.InSync()
 	mustPromoteAndWrite(t, c, 0, 0x11)
-	refusesUpgrade(t, a, "urbd", old, "urbd 0.1")
+	refusesUpgrade(t, a, "urbd", old, "far too old")
 	mustPromoteAndWrite(t, c, 0, 0x22)
 	bothDisksHold(t, c, 0x22)
 }
 
-// upgradeByWayOf04 follows the advice of the refusal under one load, and then tries to go straight back.
-func upgradeByWayOf04(t *testing.T, dir, name string) {
-	old, between := versionIn(dir).daemon, versionIn(native.Release(t, gotool.Release04)).daemon
+// goByWayOfEach takes the daemons of a release before 0.5 to that one, with the commands of the releases in between.
+func goByWayOfEach(t *testing.T, from string, afterEach func(), nodes ...*native.Node) {
+	t.Helper()
+	for _, commit := range []string{gotool.Release04, gotool.Release05} {
+		if commit == from {
+			continue
+		}
+		for _, n := range nodes {
+			n.Program = versionIn(native.Release(t, commit)).daemon
+			if _, err := n.TryUpgradeBy(n.Program); err != nil {
+				t.Fatal(err)
+			}
+			afterEach()
+		}
+	}
+}
+
+// upgradeByWayOfEach follows the advice of the refusal under one load, and then tries to go straight back.
+func upgradeByWayOfEach(t *testing.T, commit string) {
+	old := versionIn(native.Release(t, commit)).daemon
 	r := newRolling(t, native.Options{Program: old, Diskless: hosts[2:3]})
 	r.startLoad(0)
 	for _, n := range r.Nodes {
 		refusesThisTree(t, n, old)
 	}
-	for _, n := range r.Nodes {
-		n.Program = between
-		if _, err := n.TryUpgradeBy(between); err != nil {
-			t.Fatal(err)
-		}
-		r.InSync()
-	}
+	goByWayOfEach(t, commit, r.InSync, r.Nodes...)
 	r.checkSameRecord = watchRecord(t, r.Cluster)
 	r.replaceAll(thisVersion, r.handOver)
 
 	r.startLoad(0)
 	for _, n := range r.Nodes {
-		refusesUpgrade(t, n, "urbd", old, "urbd "+name)
+		refusesUpgrade(t, n, "urbd", old, "the successor"+tooOld)
 	}
 	r.endLoad(0)
 	r.checkSameRecord()
@@ -191,24 +207,21 @@ func upgradeByWayOf04(t *testing.T, dir, name string) {
 }
 
 // refusedPeer starts this tree on one node of a pair, as a crash does after the new package was installed. That node
-// takes over the run directory, and waits until its peer has 0.4. The peer goes on writing.
-func refusedPeer(t *testing.T, dir string) {
-	c, a, b := two(t, native.Options{Program: versionIn(dir).daemon})
+// takes over the run directory, and waits until its peer has 0.5. The peer goes on writing.
+func refusedPeer(t *testing.T, commit string) {
+	c, a, b := two(t, native.Options{Program: versionIn(native.Release(t, commit)).daemon})
 	mustPromoteAndWrite(t, c, 0, 0x11)
 	b.Kill()
 	b.Program = thisVersion
 	b.Boot()
 	lab.Eventually(t, time.Minute, "the refusal of the peer", func() error {
-		if text := strings.Join(strings.Fields(healthText(b)), " "); !strings.Contains(text, "Upgrade the peer to 0.4") {
+		if text := strings.Join(strings.Fields(healthText(b)), " "); !strings.Contains(text, "0.4") {
 			return fmt.Errorf("%s", text)
 		}
 		return nil
 	})
 	mustPromoteAndWrite(t, c, 0, 0x22)
 
-	a.Program = versionIn(native.Release(t, gotool.Release04)).daemon
-	if _, err := a.TryUpgradeBy(a.Program); err != nil {
-		t.Fatal(err)
-	}
+	goByWayOfEach(t, commit, func() {}, a)
 	bothDisksHold(t, c, 0x22)
 }

@@ -141,59 +141,16 @@ func TestWeakSecrets(t *testing.T) {
 	}
 }
 
-// Nodes of 0.4 are upgraded one by one under load. They encrypt as soon as both ends can, and no write fails.
-func TestUpgradeToEncryption(t *testing.T) {
+// 0.4 has not checked a secret without cram-hmac-alg. Its connections outlast all upgrades under load, and are encrypted then.
+func TestUpgradeWithSecretsThatDiffer(t *testing.T) {
 	released := versionIn(native.Release(t, gotool.Release04)).daemon
-	for _, c := range []struct {
-		name, net, more string
-		nodes           int
-		secretsDiffer   bool
-	}{
-		{"pair", "", "", 2, false},
-		{"pair with a secret", checkedSecret, "", 2, false},
-		{"cluster with a secret", checkedSecret, majority, 3, false},
-		{"cluster with unchecked secrets that differ", `shared-secret "one";`, majority, 3, true},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			r := &rolling{t: t, Cluster: native.New(t, native.Options{Nodes: hosts[:c.nodes], DiskMB: diskMB, Program: released, Net: c.net, More: c.more})}
-			a, b := r.Nodes[0], r.Nodes[1]
-			if c.secretsDiffer {
-				replaceInConfig(a, `"one"`, `"two"`)
-				a.Run("urbdadm", "adjust", r0)
-			}
-			r.promote(0)
-			r.startLoad(0)
-			for _, n := range r.Nodes {
-				n.Program = thisVersion
-				r.handOver(n)
-				r.load.Await(t)
-				r.InSync()
-				if n == a && !strings.Contains(healthText(a), "clear text") {
-					t.Errorf("beside 0.4:\n%s", healthText(a))
-				}
-			}
-			awaitEncrypted(t, true, r.Nodes...)
-			r.endLoad(0)
-			if c.name != "pair with a secret" {
-				return
-			}
-
-			r.Adjust(func(o *native.Options) { o.Net += demand })
-			if _, err := b.TryUpgradeTo(released); err == nil || !strings.Contains(err.Error(), "require-encryption") {
-				t.Fatalf("the way back under the demand: %v", err)
-			}
-			b.Run("urbdadm", "net-options", "--require-encryption=no", r0)
-			b.Program = released
-			r.handOver(b)
-			lab.Eventually(t, time.Minute, "the refusal of 0.4", func() error {
-				if text := healthText(a); !strings.Contains(text, "does not encrypt") {
-					return fmt.Errorf("%s", text)
-				}
-				return nil
-			})
-			refuses(t, b, "", "urbdsetup", "net-options", r0, "0", "--require-encryption=yes")
-			a.Run("urbdadm", "net-options", "--require-encryption=no", r0)
-			r.InSync()
-		})
-	}
+	o := native.Options{Nodes: hosts[:3], DiskMB: diskMB, Program: released, Net: `shared-secret "one";`, More: majority}
+	r := &rolling{t: t, Cluster: native.New(t, o), checkSameRecord: func() {}}
+	replaceInConfig(r.Nodes[0], `"one"`, `"two"`)
+	r.Nodes[0].Run("urbdadm", "adjust", r0)
+	r.promote(0)
+	r.startLoad(0)
+	goByWayOfEach(t, gotool.Release04, r.InSync, r.Nodes...)
+	r.replaceAll(thisVersion, r.handOver)
+	awaitEncrypted(t, true, r.Nodes...)
 }

@@ -79,7 +79,9 @@ func TestNoOptions_ThreeNodesFailOver(t *testing.T) {
 
 func TestNoOptions_Upgrade(t *testing.T) {
 	released := versionIn(native.Release(t, gotool.Release04)).daemon
-	t.Run("rolling", func(t *testing.T) { rollingUpgradeWithoutOptions(t, released) })
+	t.Run("rolling", func(t *testing.T) {
+		rollingUpgradeWithoutOptions(t, versionIn(native.Release(t, gotool.Release05)).daemon)
+	})
 	t.Run("lone Primary", func(t *testing.T) { upgradeOfLonePrimary(t, released) })
 	t.Run("no adjust", func(t *testing.T) { upgradeWithoutAdjust(t, released) })
 }
@@ -112,6 +114,7 @@ func upgradeOfLonePrimary(t *testing.T, released string) {
 	b.Kill()
 	tieBreaker.Kill()
 	a.Await("the loss of both peers", (*native.Status).Alone)
+	goByWayOfEach(t, gotool.Release04, func() {}, a)
 	a.Program = thisVersion
 	handOver(t, a)
 	a.Run("urbdadm", "adjust", r0)
@@ -129,6 +132,7 @@ func upgradeWithoutAdjust(t *testing.T, released string) {
 	for more, isPromoted := range map[string]bool{"": false, quorumOff: true} {
 		t.Run(more, func(t *testing.T) {
 			c, a, b := two(t, native.Options{Program: released, More: more})
+			goByWayOfEach(t, gotool.Release04, c.InSync, a, b)
 			b.Program = thisVersion
 			handOver(t, b)
 			c.InSync()

@@ -14,8 +14,8 @@ import (
 )
 
 // savedBlocks has one version repair a split brain. The other version then makes an image of the side that gave way,
-// from the blocks that were saved.
-func savedBlocks(t *testing.T, saves, reads version) {
+// from the blocks that were saved. notesChecksum says that the first version notes a checksum of the volume.
+func savedBlocks(t *testing.T, saves, reads version, notesChecksum bool) {
 	const discarded, kept = 0x11, 0x22
 	c, a, _ := two(t, native.Options{Program: saves.daemon})
 	splitBrain(t, c, discarded, kept)
@@ -28,7 +28,7 @@ func savedBlocks(t *testing.T, saves, reads version) {
 	})
 	c.InSync()
 	build := []string{reads.adm, "split-brain-image", file, "/run/image"}
-	if reads == thisTree { // The release has noted no checksum of the volume.
+	if !notesChecksum {
 		a.Fails(build...)
 		build = append(build, "--force")
 	}

@@ -32,8 +32,8 @@ func TestStoredByRelease(t *testing.T) {
 			t.Run("verify", func(t *testing.T) { verifyAcrossVersions(t, released.daemon) })
 			t.Run("votes/upgrade", func(t *testing.T) { storedVotes(t, released.daemon, thisVersion) })
 			t.Run("votes/way back", func(t *testing.T) { storedVotes(t, thisVersion, released.daemon) })
-			t.Run("saved blocks/upgrade", func(t *testing.T) { savedBlocks(t, released, thisTree) })
-			t.Run("saved blocks/way back", func(t *testing.T) { savedBlocks(t, thisTree, released) })
+			t.Run("saved blocks/upgrade", func(t *testing.T) { savedBlocks(t, released, thisTree, true) })
+			t.Run("saved blocks/way back", func(t *testing.T) { savedBlocks(t, thisTree, released, true) })
 		})
 	}
 }
