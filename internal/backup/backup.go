@@ -32,8 +32,6 @@ var (
 	ErrDamaged = folder.ErrDamaged
 	// ErrVanished says that the folder of the earlier backups is not there.
 	ErrVanished = folder.ErrVanished
-	// ErrOldReceiver says that the other machine has a release that cannot do what is asked.
-	ErrOldReceiver = link.ErrOldReceiver
 )
 
 // Keep says which states stay.

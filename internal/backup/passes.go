@@ -24,7 +24,7 @@ func (o *Options) send(ctx context.Context, w writer, status folder.Status, r *R
 		return fmt.Errorf("%w: %w", ErrNotFit, err)
 	}
 	lacksChanges := func(v view.Volume) bool { _, isKnown := v.Changes(); return !isKnown }
-	hasSecondPass := slices.ContainsFunc(first.Volumes(), lacksChanges) && status.TakesSecondPass()
+	hasSecondPass := slices.ContainsFunc(first.Volumes(), lacksChanges)
 	if hasSecondPass {
 		first.Thaw()
 	}

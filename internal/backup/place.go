@@ -176,17 +176,10 @@ func (p Place) List(ctx context.Context, stderr io.Writer) (folder.Listing, erro
 	return out.Listing, err
 }
 
-// Create makes the folder if it is missing, and returns its ID. A receiver of 0.4 makes it only for a writer, and tells no ID.
+// Create makes the folder if it is missing, and returns its ID.
 func (p Place) Create(ctx context.Context, stderr io.Writer) (id string, _ error) {
 	out, err := p.Do(ctx, folder.Order{Task: folder.Create}, nil, stderr)
-	if !errors.Is(err, ErrOldReceiver) && !errors.Is(err, confined.ErrNotMade) && !errors.Is(err, folder.ErrNoCatalog) {
-		return out.ID, err
-	}
-	w, err := p.openWriter(ctx, "", stderr)
-	if err == nil {
-		err = w.Close()
-	}
-	return "", p.explain(err)
+	return out.ID, err
 }
 
 // Hold keeps a state, which is named as for Open, until holder releases it. It works beside a sender.

@@ -3,13 +3,14 @@ package e2e
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/urbd/urbd/scripts/gotool"
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-// A folder that 0.4 has filled is listed, checked, restored from and added to.
+// A folder that 0.4 has filled is listed, checked, restored from and added to. The programs of 0.4 are refused.
 func TestStoredBy04(t *testing.T) {
 	released := native.Release(t, gotool.Release04)
 	c, folder := native.New(t, native.Options{DiskMB: 16, Program: filepath.Join(released, "urbd")}), t.TempDir()+"/r0"
@@ -21,13 +22,16 @@ func TestStoredBy04(t *testing.T) {
 		states[i] = contentOf(t, c, 0)
 		alpha.Run(filepath.Join(released, "urbdadm"), "backup", r0, folder)
 	}
-	second := t.TempDir() + "/r0" // A daemon of 0.4 offers no checksums, and must not be asked for them.
-	adm(t, alpha, "", "backup r0 "+second, 0)
-	expectNewest(t, alpha, second, states[1])
+	old := filepath.Join(released, "urbdadm")
+	adm(t, alpha, "", "backup r0 "+t.TempDir()+"/r0", 4, "the daemon"+tooOld)
 	for _, n := range c.Nodes {
-		n.Upgrade()
-		c.InSync()
+		n.Run("urbdadm", "down", r0)
+		n.Program = ""
+		n.Restart()
 	}
+	c.Each(func(n *native.Node) { n.Run("urbdadm", "up", r0) })
+	c.InSync()
+	alpha.Run("urbdadm", "primary", r0)
 
 	listed := statesIn(t, alpha, folder)
 	if len(listed) != len(states) {
@@ -42,28 +46,48 @@ func TestStoredBy04(t *testing.T) {
 	adm(t, alpha, "", "backup r0 "+folder, 0)
 	expectNewest(t, alpha, folder, contentOf(t, c, 0))
 
-	// The two releases take turns, here and as either end of a link, and 0.4 leaves a folder with a pin alone.
-	old := filepath.Join(released, "urbdadm")
-	throughSSH := func(receiver string) string {
-		dir := t.TempDir()
-		check(t, os.WriteFile(dir+"/ssh", []byte("#!/bin/sh\nexec "+receiver+" backup-node\n"), 0o755))
-		return "PATH=" + dir + ":$PATH "
+	other := t.TempDir() + "/r0"
+	for _, c := range [][2]string{
+		{old + " backup r0 " + other, "the program that asks for the view" + tooOld},
+		{old + " backup --list " + folder, "the folder has format 2"},
+		{throughSSH(t, old) + "urbdadm backup r0 vault:" + other, "the backup's receiver" + tooOld},
+		{throughSSH(t, old) + "urbdadm backup --list vault:" + other, "the backup's receiver" + tooOld},
+	} {
+		if said := alpha.Fails("sh", "-c", c[0]).Stderr; !strings.Contains(said, c[1]) {
+			t.Errorf("%s says: %s", c[0], said)
+		}
 	}
+}
+
+const tooOld = " runs urbd 0.4 or older"
+
+// throughSSH returns the start of a command line whose ssh leads to a receiver on the same machine.
+func throughSSH(t *testing.T, receiver string) string {
+	dir := t.TempDir()
+	check(t, os.WriteFile(dir+"/ssh", []byte("#!/bin/sh\nexec "+receiver+" backup-node\n"), 0o755))
+	return "PATH=" + dir + ":$PATH "
+}
+
+// 0.5 and this tree take turns in one folder: as the daemon, as the owner of the view, and as either end of a link.
+func TestBeside05(t *testing.T) {
+	released := native.Release(t, gotool.Release05)
+	c, folder := native.New(t, native.Options{DiskMB: 16, Checksums: true, Program: filepath.Join(released, "urbd")}), t.TempDir()+"/r0"
+	alpha, old, file := c.Nodes[0], filepath.Join(released, "urbdadm"), t.TempDir()+"/image"
+	alpha.Run("urbdadm", "primary", r0)
+	adm(t, alpha, "", "backup r0 "+folder+" --keep-last 1", 0)
 	adm(t, alpha, "", "backup --pin 1 "+folder, 0)
-	for _, line := range []string{old + " backup r0 ", throughSSH(old) + "urbdadm backup r0 vault:"} {
-		if out, err := alpha.Try("sh", "-c", line+folder+" --keep-last 1"); err == nil || len(statesIn(t, alpha, folder)) != 3 {
-			t.Fatalf("0.4 has taken a folder with a pin: %s", out)
+	for round := range 2 {
+		for i, tool := range []string{throughSSH(t, old) + "urbdadm", throughSSH(t, "urbdadm") + old} {
+			write(t, c, 0, int64(i)*mib, noise(byte(1+2*round+i), block))
+			if alpha.Shell(tool + " backup r0 vault:" + folder); len(statesIn(t, alpha, folder)) != 2 {
+				t.Fatalf("%s has not kept just the pin and the newest state", tool)
+			}
+			alpha.Shell(tool + " backup --check vault:" + folder + "; " + tool + " restore vault:" + folder + " " + file + " --yes")
+			expectStart(t, file, contentOf(t, c, 0))
+		}
+		if round == 0 {
+			alpha.Upgrade()
+			c.InSync()
 		}
 	}
-	alpha.Shell(throughSSH("urbdadm") + old + " backup r0 vault:" + folder + " --keep-last 1")
-	adm(t, alpha, "", "restore "+folder+" --state 1 "+file+" --yes", 0)
-	expectStart(t, file, states[0])
-	adm(t, alpha, "", "backup --unpin 1 "+folder, 0)
-	for i, line := range []string{old + " backup r0 ", throughSSH(old) + "urbdadm backup r0 vault:", "urbdadm backup r0 "} {
-		write(t, c, 0, int64(i)*mib, noise(byte(8+i), block))
-		if alpha.Shell(line + folder); len(statesIn(t, alpha, folder)) != 1 {
-			t.Fatalf("%s has not pruned", line)
-		}
-	}
-	expectNewest(t, alpha, folder, contentOf(t, c, 0))
 }

@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	// A program refuses a folder of a later format than it knows. The two formats differ only in that: 0.4 knows the first, and
-	// passes over all keys that are new.
+	// A program refuses a folder of a later format than it knows. The two formats differ only in that. Every catalog is
+	// written in the second, which refuses 0.4: that release would remove states that are needed.
 	plainFormat   = 1
 	guardedFormat = 2
 
@@ -201,15 +201,6 @@ func readCatalog(dir *confined.Dir) (*catalog, error) {
 	return c, c.readNotes(dir)
 }
 
-// neededFormat keeps 0.4 out for as long as it would remove a state that is needed.
-func (c *catalog) neededFormat() int {
-	isHurt := len(c.suspects) > 0 || c.newest() != nil && c.newest().Damage != ""
-	if isHurt || c.Keep.Minutely > 0 || slices.ContainsFunc(c.States, func(s State) bool { return s.isHeld() }) {
-		return guardedFormat
-	}
-	return plainFormat
-}
-
 // check makes sure that the layers form chains, and that all names lead somewhere.
 func (c *catalog) check() error {
 	if c.Format < plainFormat || c.ID == "" || len(c.ID) > 64 {
@@ -261,7 +252,7 @@ func layerNumber(name string) int64 {
 }
 
 func (c *catalog) write(dir *confined.Dir) error {
-	c.Format = c.neededFormat()
+	c.Format = guardedFormat
 	if err := c.check(); err != nil {
 		panic(fmt.Sprintf("backup: the next catalog is wrong: %v", err))
 	}

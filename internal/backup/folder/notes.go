@@ -158,14 +158,14 @@ func release(dir *confined.Dir, s State, holder string) error {
 			}
 		}
 	}
-	_ = settleFormat(dir) // The next Writer lets 0.4 in again.
 	return dir.Sync(".")
 }
 
-// settleFormat gives the catalog the format that its notes need. If a Writer has the folder, that one does it when it ends.
+// settleFormat guards a catalog that an earlier release has written, for the sake of its notes.
+// If a Writer has the folder, that one does it when it ends.
 func settleFormat(dir *confined.Dir) error {
 	c, err := readCatalog(dir)
-	if err != nil || c.Format == c.neededFormat() {
+	if err != nil || c.Format == guardedFormat {
 		return err
 	}
 	l, err := takeLease(dir)

@@ -42,9 +42,9 @@ func TestNeededStatesStay(t *testing.T) {
 	l.must(os.RemoveAll(l.path + "/before upgrade"))
 	l.backUp(8, 0, 1)
 	l.expect(1, 7)
-	if l.do(Order{Task: Release, State: "1"}); l.catalog().Format != plainFormat {
-		t.Error("0.4 is still kept out")
-	}
+	l.do(Order{Task: Release, State: "1"})
+	l.backUp(7, 0, 1)
+	l.expect(8)
 }
 
 // On a share no lock tells the sender of a restore that begins.

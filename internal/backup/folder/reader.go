@@ -19,12 +19,12 @@ type Progress func(done, total int64)
 
 // Listing is what a folder holds.
 type Listing struct {
-	ID     string  `json:"id"` // It tells the folder from any other. A receiver of 0.4 does not send it.
+	ID     string  `json:"id"` // It tells the folder from any other.
 	Keep   Keep    `json:"keep"`
 	States []State `json:"states"` // The oldest is first.
 	IsBusy bool    `json:"busy"`   // A sender has the folder, and makes progress.
 
-	ReadsBack bool      `json:"readsBack"`         // The states are read back, which 0.4 does not do.
+	ReadsBack bool      `json:"readsBack"`         // The states are read back. That is not so in a catalog of 0.4.
 	ReadBack  time.Time `json:"readBack,omitzero"` // When the last pass over all stored blocks has ended.
 
 	// IsTouched says that files of the newest state are not as they were left. The next backup reads them, and heals.
@@ -52,7 +52,7 @@ func List(dir *confined.Dir) (Listing, error) {
 	return l, nil
 }
 
-// LastWhole returns the newest state that was seen whole, or nil. Where 0.4 keeps the folder, that is the newest state.
+// LastWhole returns the newest state that was seen whole, or nil. In a catalog of 0.4, that is the newest state.
 func (l Listing) LastWhole() *State {
 	if last := len(l.States) - 1; !l.ReadsBack && last >= 0 && l.States[last].Damage == "" {
 		return &l.States[last]

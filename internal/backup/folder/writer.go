@@ -17,13 +17,9 @@ import (
 
 // Status is what a sender has to know before it opens its view.
 type Status struct {
-	ID      string `json:"id"`
-	Newest  *State `json:"newest"`  // It is nil if there is no state yet. It has no Mark if the sender has to read everything.
-	Release int    `json:"release"` // It is 0 from a receiver of 0.4, and 1 from later ones.
+	ID     string `json:"id"`
+	Newest *State `json:"newest"` // It is nil if there is no state yet. It has no Mark if the sender has to read everything.
 }
-
-// TakesSecondPass reports whether the receiver knows Request.IsSecondPass.
-func (s *Status) TakesSecondPass() bool { return s.Release > 0 }
 
 // A Request asks for a new state.
 type Request struct {
@@ -159,7 +155,7 @@ func checkIsOurs(dir *confined.Dir) error {
 func (w *Writer) Status() Status {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	s := Status{ID: w.catalog.ID, Release: 1}
+	s := Status{ID: w.catalog.ID}
 	if newest := w.catalog.newest(); newest != nil {
 		if s.Newest = new(*newest); w.mustHeal {
 			s.Newest.Mark = ""

@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"strings"
@@ -17,6 +18,7 @@ import (
 	"github.com/urbd/urbd/internal/backup/block"
 	"github.com/urbd/urbd/internal/backup/folder"
 	"github.com/urbd/urbd/internal/jsonform"
+	"github.com/urbd/urbd/internal/release"
 )
 
 // MaxPath bounds the name of a folder, in bytes.
@@ -39,6 +41,7 @@ type Client struct {
 	err     error
 	unwatch func() bool
 
+	told   atomic.Uint32 // The level in the greeting, or 0.
 	steps  atomic.Uint64
 	status folder.Status
 	state  folder.State
@@ -96,30 +99,44 @@ func (c *Client) Sent() int64 {
 	return c.out.written
 }
 
-// awaitGreeting has no time limit, because ssh may be asking for a password.
-func awaitGreeting(in *bufio.Reader) error {
+// awaitGreeting returns the level that the server has told, or 0. It has no time limit, because ssh may be asking for a password.
+func awaitGreeting(in *bufio.Reader) (told release.Level, _ error) {
 	const mostLines = 1000
 	for range mostLines {
 		line, err := in.ReadSlice('\n')
 		switch {
 		case err != nil && err != bufio.ErrBufferFull:
-			return err
+			return 0, err
 		case string(line) == greeting:
-			return nil
-		case bytes.HasPrefix(line, []byte(greetingStart)):
-			return malformed("it speaks %.32q", bytes.TrimSpace(line))
+			return told, nil
+		}
+		if _, err := fmt.Sscanf(string(line), levelStart+"%d", &told); err == nil && told > release.Newest {
+			return 0, release.Accept(receiver, told) // Its greeting may be another one.
 		}
 	}
-	return malformed("it prints other things than urbdadm does")
+	return 0, malformed("it prints other things than urbdadm does")
+}
+
+// These are the two ends of a link, as a refusal names them.
+const (
+	receiver = "the backup's receiver"
+	sender   = "the backup's sender"
+)
+
+// accept refuses a server that is too old. It is for the answer to the first call.
+func (c *Client) accept(hasMarksOf05 bool) error {
+	return release.Accept(receiver, release.Of(release.Level(c.told.Load()), hasMarksOf05))
 }
 
 // receive hands the server's frames to their waiters, until that is no longer possible.
 func (c *Client) receive(patience time.Duration) error {
 	pipe := &patientReader{file: c.in}
 	in := &frameReader{in: bufio.NewReader(pipe), limit: maxAnswer}
-	if err := awaitGreeting(in.in); err != nil {
+	told, err := awaitGreeting(in.in)
+	if err != nil {
 		return err
 	}
+	c.told.Store(uint32(told))
 	pipe.patience = patience
 	var unpacker unpacker
 	for {
@@ -210,6 +227,7 @@ func (c *Client) ask(k kind, payload []byte, w waiter) ([]byte, error) {
 
 // call makes a call, and stores its result in result unless that is nil.
 func (c *Client) call(q call, w waiter, result any) error {
+	q.Level = release.Current
 	payload, err := jsonform.Marshal(q)
 	if err == nil {
 		payload, err = c.ask(kindCall, payload, w)

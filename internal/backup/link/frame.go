@@ -22,12 +22,14 @@ import (
 	"github.com/urbd/urbd/internal/backup/confined"
 	"github.com/urbd/urbd/internal/backup/folder"
 	"github.com/urbd/urbd/internal/jsonform"
+	"github.com/urbd/urbd/internal/release"
 )
 
-// greeting begins the server's output, and has the version of the protocol. A login script may print other lines before it.
+// The server's output begins with a line that has its level, and then the greeting. A login script may print other lines
+// before them. The client tells its level in its calls.
 const (
-	greetingStart = "urbd-backup "
-	greeting      = greetingStart + "1\n"
+	levelStart = "urbd-level "
+	greeting   = "urbd-backup 1\n"
 )
 
 // Patience is for how long either side waits for a sign of life from the other one.
@@ -52,17 +54,15 @@ const (
 
 // A call names a method of folder.Writer or folder.Reader, and has its arguments.
 type call struct {
+	Level   release.Level   `json:"level"`
 	Method  string          `json:"method"`
 	Folder  []byte          `json:"folder,omitempty"` // A path need not be UTF-8.
 	State   string          `json:"state,omitempty"`
 	Volume  int             `json:"volume,omitempty"`
 	Request *folder.Request `json:"request,omitempty"`
-
-	// A receiver of 0.4 passes over these. So it takes each order for a List, whose answer gives it away.
-	Known string       `json:"known,omitempty"`
-	Order folder.Order `json:"order,omitzero"`
-
-	Run block.Run `json:"run,omitzero"` // It is for ReadRange and Extent, which a receiver of 0.4 refuses.
+	Known   string          `json:"known,omitempty"`
+	Order   folder.Order    `json:"order,omitzero"`
+	Run     block.Run       `json:"run,omitzero"` // It is for ReadRange and Extent.
 }
 
 // maxCall bounds the JSON of a call, which takes many times its length when it is decoded.

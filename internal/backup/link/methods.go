@@ -1,8 +1,8 @@
 package link
 
 import (
+	"cmp"
 	"context"
-	"errors"
 
 	"github.com/urbd/urbd/internal/backup/block"
 	"github.com/urbd/urbd/internal/backup/folder"
@@ -10,16 +10,11 @@ import (
 
 // The methods in this file do what those of the same names in package folder do. They end with the context of NewClient.
 
-// ErrOldReceiver says that the other machine has a release that cannot do what is asked.
-var ErrOldReceiver = errors.New("its urbdadm is of release 0.4, which has no pins, marks or rules for minutes, and prunes only in a backup. Upgrade urbd there")
-
 // Do is folder.Do.
 func (c *Client) Do(path string, o folder.Order, progress folder.Progress) (out folder.Outcome, err error) {
-	if err := c.call(call{Method: "List", Folder: []byte(path), Order: o}, waiter{progress: progress}, &out); err != nil {
-		return out, err
-	}
-	if out.ID == "" && o.Task != folder.Look {
-		return folder.Outcome{}, ErrOldReceiver
+	err = c.call(call{Method: "List", Folder: []byte(path), Order: o}, waiter{progress: progress}, &out)
+	if err = cmp.Or(c.accept(outcomeHasMarksOf05(o, &out, err)), err); err != nil {
+		return folder.Outcome{}, err
 	}
 	for i := range out.States {
 		if err := checkState(&out.States[i]); err != nil {
@@ -42,7 +37,12 @@ func checkState(s *folder.State) error {
 
 // OpenWriter is folder.OpenWriter.
 func (c *Client) OpenWriter(path, known string) error {
-	if err := c.call(call{Method: "NewWriter", Folder: []byte(path), Known: known}, waiter{}, &c.status); err != nil || c.status.Newest == nil {
+	var answer statusOf05
+	if err := c.call(call{Method: "NewWriter", Folder: []byte(path), Known: known}, waiter{}, &answer); err != nil {
+		return err
+	}
+	c.status = answer.Status
+	if err := c.accept(answer.hasMarksOf05()); err != nil || c.status.Newest == nil {
 		return err
 	}
 	return checkState(c.status.Newest)
@@ -64,9 +64,6 @@ func (c *Client) Verify(_ context.Context, progress folder.Progress) error {
 
 // Begin is that of folder.Writer.
 func (c *Client) Begin(_ context.Context, q folder.Request, progress folder.Progress) error {
-	if q.Keep != nil && q.Keep.Minutely > 0 && c.status.Release == 0 {
-		return ErrOldReceiver // It would follow the rest of the rule.
-	}
 	if err := q.CheckAttachments(); err != nil {
 		return err
 	}
@@ -111,10 +108,6 @@ func (c *Client) Commit() (s folder.State, err error) {
 
 // Prune is that of folder.Writer.
 func (c *Client) Prune(_ context.Context, progress folder.Progress) (p folder.Pruned, err error) {
-	if c.status.Release == 0 {
-		err = c.call(call{Method: "Prune"}, waiter{progress: progress}, &p.Kept)
-		return p, err
-	}
 	err = c.call(call{Method: "ReadBackAndPrune"}, waiter{progress: progress}, &p)
 	p.Damage = printable(p.Damage)
 	for i := range p.Damaged {
@@ -136,7 +129,7 @@ func (c *Client) State() folder.State { return c.state }
 
 // Attachments is that of folder.Reader.
 func (c *Client) Attachments() (files map[string][]byte, err error) {
-	if c.state.Attached > 0 { // A receiver of 0.4 does not know the call.
+	if c.state.Attached > 0 {
 		err = c.call(call{Method: "Attachments"}, waiter{}, &files)
 	}
 	return files, err

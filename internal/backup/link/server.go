@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"sync/atomic"
@@ -15,6 +16,7 @@ import (
 	"github.com/urbd/urbd/internal/backup/confined"
 	"github.com/urbd/urbd/internal/backup/folder"
 	"github.com/urbd/urbd/internal/jsonform"
+	"github.com/urbd/urbd/internal/release"
 )
 
 // A server serves one client, and opens at most one folder for it.
@@ -22,6 +24,7 @@ type server struct {
 	base string
 	out  *frameWriter
 
+	told      release.Level // The level in the calls of the client, or 0.
 	hasOpened bool
 	dir       *confined.Dir
 	writer    *folder.Writer
@@ -38,7 +41,7 @@ type server struct {
 // The client has been told of the error that Serve returns, if it still listens.
 func Serve(in, out *os.File, base string, patience time.Duration) error {
 	s := &server{base: base, out: &frameWriter{file: out, patience: patience}}
-	if err := s.out.write([]byte("\n" + greeting)); err != nil {
+	if err := s.out.write(fmt.Appendf(nil, "\n%s%d\n%s", levelStart, release.Current, greeting)); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -101,10 +104,15 @@ func (s *server) serve(ctx context.Context, in *frameReader) error {
 	}
 }
 
-// noteSteps keeps the folder for a client that makes progress. A client of 0.4 does not count its steps, and keeps it anyway.
+// accept refuses a client that is more than one release away.
+func (s *server) accept(hasMarksOf05 bool) error {
+	return release.Accept(sender, release.Of(s.told, hasMarksOf05))
+}
+
+// noteSteps keeps the folder for a client that makes progress.
 func (s *server) noteSteps(steps []byte) error {
-	if s.writer == nil || len(steps) > 0 && bytes.Equal(steps, s.steps) {
-		return nil
+	if err := s.accept(beatHasMarksOf05(steps)); err != nil || s.writer == nil || bytes.Equal(steps, s.steps) {
+		return err
 	}
 	s.steps = append(s.steps[:0], steps...)
 	return s.writer.Alive()
@@ -137,6 +145,10 @@ func (s *server) answer(ctx context.Context, payload []byte) (err error) {
 	}
 	if err := jsonform.Unmarshal(payload, &c); err != nil {
 		return malformed("%.200v", err)
+	}
+	s.told = c.Level
+	if err := s.accept(c.hasMarksOf05()); err != nil {
+		return err
 	}
 	var result any
 	switch {
@@ -174,7 +186,7 @@ func (s *server) open(ctx context.Context, c call) (_ any, err error) {
 		if s.writer, s.dir, err = folder.OpenWriter(s.base, path, c.Known); err != nil {
 			return nil, err
 		}
-		return s.writer.Status(), nil
+		return statusFor05(s.writer.Status()), nil
 	case "NewReader":
 		if s.dir, err = confined.OpenDir(s.base, path, false); err != nil {
 			return nil, err
@@ -201,9 +213,6 @@ func (s *server) write(ctx context.Context, c call) (any, error) {
 		return s.writer.Commit()
 	case c.Method == "ReadBackAndPrune":
 		return s.writer.Prune(ctx, s.progress)
-	case c.Method == "Prune": // A sender of 0.4 takes only a number.
-		p, err := s.writer.Prune(ctx, s.progress)
-		return p.Kept, err
 	}
 	return nil, outOfPlace(c)
 }

@@ -20,6 +20,7 @@ import (
 
 	"github.com/urbd/urbd/internal/backup/block"
 	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/release"
 )
 
 func frame(k kind, payload []byte) []byte {
@@ -48,7 +49,7 @@ func blocks(first, count int64) []byte {
 var (
 	opened = calls(call{Method: "NewWriter", Folder: []byte("r0")}, call{Method: "Verify"})
 	begun  = slices.Concat(opened, calls(request(func(*folder.Request) {}), call{Method: "BeginVolume"}))
-	ending = calls(call{Method: "Commit"}, call{Method: "Prune"})
+	ending = calls(call{Method: "Commit"}, call{Method: "ReadBackAndPrune"})
 )
 
 // serveAll has a server read some input, with folders only in base.
@@ -83,6 +84,9 @@ func TestInputPastTheLimitsIsRefused(t *testing.T) {
 		"no JSON":              {frame(kindCall, []byte("[")), "not understood"},
 		"blocks first":         {blocks(0, 1), "out of place"},
 		"a second folder":      {slices.Concat(opened, opened), "out of place"},
+		"a sender of 0.4":      {slices.Concat(opened, calls(call{Method: "Prune"})), "sender runs urbd 0.4 or older"},
+		"a beat of 0.4":        {frame(kindBeat, nil), "sender runs urbd 0.4 or older"},
+		"a later sender":       {calls(call{Level: release.Newest + 1, Method: "List"}), "upgrade this machine"},
 		"a long path":          {calls(call{Method: "NewWriter", Folder: make([]byte, MaxPath+1)}), "cannot have"},
 		"no volume":            {slices.Concat(opened, blocks(0, 1)), "out of order"},
 		"an early commit":      {slices.Concat(begin(func(*folder.Request) {}), ending), "out of order"},
@@ -190,7 +194,7 @@ func TestOnlyProgressKeepsTheFolder(t *testing.T) {
 	for s.writer.Alive() == nil { // From then on, each try to renew the lease shows as an error.
 		time.Sleep(10 * time.Millisecond)
 	}
-	if same, next, of04 := s.noteSteps([]byte{1}), s.noteSteps([]byte{2}), s.noteSteps(nil); same != nil || next == nil || of04 == nil {
+	if same, next, of04 := s.noteSteps([]byte{1}), s.noteSteps([]byte{2}), s.noteSteps(nil); same != nil || next == nil || !release.IsRefusal(of04) {
 		t.Errorf("without a step: %v; with one: %v; from 0.4: %v", same, next, of04)
 	}
 }
@@ -219,8 +223,8 @@ func TestIdleSidesGiveSignsOfLife(t *testing.T) {
 	ended := make(chan error)
 	go func() { ended <- Serve(serverIn, serverOut, "", 8*time.Second) }()
 	fromServer := bufio.NewReader(ourIn)
-	if err := awaitGreeting(fromServer); err != nil {
-		t.Fatal(err)
+	if told, err := awaitGreeting(fromServer); err != nil || told != release.Current {
+		t.Fatal(told, err)
 	}
 	for _, in := range []*bufio.Reader{bufio.NewReader(theirIn), fromServer} {
 		if k, _, err := (&frameReader{in: in, limit: maxPayload}).next(); k != kindBeat {
