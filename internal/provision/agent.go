@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -20,6 +19,7 @@ import (
 	"github.com/urbd/urbd/internal/backup/restore"
 	"github.com/urbd/urbd/internal/proc/program"
 	"github.com/urbd/urbd/internal/proc/systemd"
+	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/internal/remote"
 )
 
@@ -44,31 +44,22 @@ type agent struct {
 	targets  []restore.Target
 }
 
-// Serve answers the requests of Run until in ends. only may be nil.
-func Serve(in io.Reader, out io.Writer, only *Confinement) error {
-	self, err := os.Executable()
-	if err != nil {
-		return err
-	}
-	a := &agent{self: self, only: only}
-	return remote.Serve(in, out, func(q *request) (r reply) {
-		if err := a.do(q, &r); err != nil {
-			r.Error = err.Error()
-		}
-		return r
-	})
-}
+// Handler returns the agent's handler for the requests of this package. only may be nil.
+func Handler(only *Confinement) remote.Handler { return remote.Handle((&agent{only: only}).do) }
 
-func (a *agent) do(q *request, r *reply) (err error) {
+func (a *agent) do(_ release.Level, q *request, r *reply) (err error) {
+	if a.self == "" {
+		if a.self, err = os.Executable(); err != nil {
+			return err
+		}
+	}
 	if err := a.only.check(q); err != nil {
 		return err
 	}
 	switch {
-	case q.Version == changeVersion && q.Change != nil:
+	case q.Change != nil:
 		r.Change = &changeReply{}
 		err = a.doChange(q.Step, q.Change, r.Change)
-	case q.Version != protocolVersion:
-		return errors.New("this node has another release of urbd: install the same one on all nodes")
 	case q.Step == stepSurvey && resourceName().MatchString(q.Resource):
 		a.job = *q
 		a.survey, err = a.takeSurvey()

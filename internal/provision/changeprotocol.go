@@ -5,9 +5,6 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
-// changeVersion is the version of the requests of apply and destroy. A release that knows only init refuses them.
-const changeVersion = 2
-
 // These are the steps of apply and destroy. Those before stepLock change nothing.
 const (
 	stepInspect step = "inspect" // tells all that the node has of the resource

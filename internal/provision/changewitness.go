@@ -189,9 +189,6 @@ func (c *change) editWitness(files map[*participant]confedit.File, servers []con
 }
 
 func (c *change) checkWitnessText(p *participant, text string, hasWitness bool) error {
-	if !p.Encrypts {
-		return fmt.Errorf("%s runs an older release of urbd, which knows no witness. Install this release there, and run 'urbd upgrade'", p.name)
-	}
 	r, err := p.do(stepTry, changeRequest{Text: []byte(text)})
 	if err == nil && hasWitness && r.Definition != nil && r.Definition.EndsRecord != "" {
 		return fmt.Errorf("%s has %s, under which a witness gives no promise. Correct %s, and run 'urbdadm apply %s' first", p.name, r.Definition.EndsRecord, p.File, c.resource)

@@ -42,7 +42,7 @@ type crew struct {
 }
 
 func (p *participant) do(s step, q changeRequest) (*changeReply, error) {
-	r, err := p.session.ask(request{Version: changeVersion, Step: s, Change: &q})
+	r, err := p.session.ask(request{Step: s, Change: &q})
 	if err != nil {
 		return nil, err
 	}

@@ -5,33 +5,15 @@ import (
 	"slices"
 
 	"github.com/urbd/urbd/control"
-	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/genl"
-	"github.com/urbd/urbd/control/netlink"
 	"github.com/urbd/urbd/internal/provision/confedit"
 )
 
-// This file has init and apply write that encryption is demanded. An older release cannot read that option, and a
-// node that has it turns an older peer away.
+// This file has init and apply write that encryption is demanded. A node that has the demand turns kernel DRBD away.
 
 var demandLines = []string{
-	"# A peer that does not encrypt is turned away. Kernel DRBD and urbd 0.4 need this line removed.",
+	"# A peer that does not encrypt is turned away. Kernel DRBD needs this line removed.",
 	"require-encryption yes;"}
-
-// daemonEncrypts reports whether the running daemon knows the demand. It may be older than its tools.
-func daemonEncrypts() bool {
-	daemon, err := netlink.Dial()
-	if err != nil {
-		return false
-	}
-	defer daemon.Close()
-	t, err := client.LoadFacts(daemon, "")
-	return err == nil && t.VoteFolder().Encrypts
-}
-
-func errOldRelease(node string) error {
-	return fmt.Errorf("%s runs an older release of urbd, which cannot encrypt as 'require-encryption yes' demands. Install this release there, and run 'urbd upgrade'", node)
-}
 
 // shouldDemand reports whether the files get the demand, unless they say something of encryption. It is added when that
 // can turn no node away, and to the other files if an interrupted run has written it to some.
@@ -39,7 +21,7 @@ func (c *change) shouldDemand() bool {
 	hasDemand := func(p *participant) bool { return p.Definition != nil && p.Definition.Demands }
 	isInClear := func(k control.Connection) bool { return k.Info.State == genl.Connected && !k.Stats.Encrypted }
 	isUnfit := func(p *participant) bool {
-		return !p.Encrypts || p.State != nil && slices.ContainsFunc(p.State.Connections, isInClear)
+		return p.State != nil && slices.ContainsFunc(p.State.Connections, isInClear)
 	}
 	reached := c.reached()
 	return !c.byFile() && slices.ContainsFunc(reached, hasDemand) || len(reached) == len(c.all) && !slices.ContainsFunc(reached, isUnfit)

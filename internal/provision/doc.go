@@ -1,6 +1,6 @@
 // Package provision is "urbdadm init": it sets up a new resource on all of its nodes.
 //
-//	Run --ssh HOST urbdadm init-node--> Serve, one process on each node
+//	Run --package remote--> Handler, one process on each node
 //	    survey     what the node has: its name, address, configuration and disks
 //	    (the plan is made from all surveys, shown, and confirmed)
 //	    configure  writes the resource's file

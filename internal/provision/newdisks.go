@@ -142,8 +142,8 @@ func (c *change) chooseSlots(d *newDisk) error {
 	for d.slots = max(least, slices.Max(has)); d.slots > least && d.room() < size; {
 		d.slots--
 	}
-	// The other disks may have got a coarser bitmap for a backup. A node of 0.4 would not make one.
-	if d.room() < size && !slices.ContainsFunc(c.reached(), func(p *participant) bool { return !p.Encrypts }) {
+	// The other disks may have got a coarser bitmap for a backup.
+	if d.room() < size {
 		d.need = size
 	}
 	switch {

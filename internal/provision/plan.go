@@ -71,9 +71,6 @@ func makePlan(spec *Spec, members []*member, start *newStart) (*plan, error) {
 			return nil, fmt.Errorf("%s and %s both call themselves %s (uname -n): name different machines, or give one another name with hostnamectl", members[at].node.Host, m.node.Host, m.Name)
 		}
 	}
-	if i := slices.IndexFunc(members, func(m *member) bool { return !m.Encrypts }); i >= 0 {
-		return nil, errOldRelease(members[i].Name)
-	}
 	if err := p.findAddresses(); err != nil {
 		return nil, err
 	}

@@ -1,13 +1,12 @@
 package provision
 
 import (
+	"io"
 	"net/netip"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/remote"
 )
-
-// protocolVersion changes when a node of another release would misread a request.
-const protocolVersion = 1
 
 // step is what a node is asked to do.
 type step string
@@ -24,8 +23,7 @@ const (
 )
 
 type request struct {
-	Version int
-	Step    step
+	Step step
 
 	// For stepSurvey. The later steps of a session are about the same resource and disks.
 	Resource       string
@@ -47,7 +45,6 @@ type request struct {
 const portsTried = 1000
 
 type reply struct {
-	Error   string
 	Survey  *survey
 	Address netip.Addr // stepAddress: the node's own address on the way to the peer
 	Ports   []int      // stepPorts: those that are taken
@@ -65,7 +62,6 @@ type survey struct {
 	Minors    []int        // taken by other resources
 	Systemd   bool
 	Running   bool     // The daemon answers.
-	Encrypts  bool     // urbdadm and the daemon know the option require-encryption.
 	Warnings  []string // What "urbdadm doctor" would say against the machine.
 
 	File     string // where the resource's configuration is or will be
@@ -81,7 +77,7 @@ type survey struct {
 // diskFacts is what a block device holds.
 type diskFacts struct {
 	Size   uint64 // bytes
-	Sector uint32 // bytes of a logical block; 0 from a release that does not tell
+	Sector uint32 // bytes of a logical block
 	Busy   bool   // It is mounted, or somebody else has claimed it.
 
 	Content       string // what its data are called; empty if none were found
@@ -91,4 +87,24 @@ type diskFacts struct {
 	HasMeta  bool   // It has DRBD's meta data, valid or not.
 	Stamp    uint64 // their device UUID
 	MetaUsed bool   // They have a data generation: the volume has been used.
+}
+
+// session is the way to the agent of one node.
+type session struct{ *remote.Session }
+
+func openSession(n *Node, stderr io.Writer) (*session, error) {
+	s, err := remote.Open(n.Host, remote.Provision, stderr)
+	if err != nil {
+		return nil, err
+	}
+	return &session{s}, nil
+}
+
+// ask sends a request and waits for its reply. The error names the node.
+func (s *session) ask(q request) (*reply, error) {
+	r := &reply{}
+	if err := s.Ask(q, r); err != nil {
+		return nil, err
+	}
+	return r, nil
 }

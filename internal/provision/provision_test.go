@@ -55,7 +55,7 @@ func planOf(t *testing.T, nodes int, address string) *plan {
 	for i, n := range spec.Nodes {
 		addr := netip.MustParseAddr(fmt.Sprint(address, i+1))
 		members = append(members, &member{node: n, ask: func(request) (*reply, error) { return &reply{}, nil },
-			survey: &survey{Encrypts: true, Name: n.Host, Address: addr, Addresses: []netip.Addr{addr}, Disk: &diskFacts{Size: 1024 * mib}}})
+			survey: &survey{Name: n.Host, Address: addr, Addresses: []netip.Addr{addr}, Disk: &diskFacts{Size: 1024 * mib}}})
 	}
 	p, err := makePlan(spec, members, nil)
 	if err != nil {

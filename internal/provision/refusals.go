@@ -128,7 +128,7 @@ func (p *plan) checkSector(m *member) error {
 	}
 	keeper := p.members[at]
 	most := max(keeper.Disk.Sector, keeper.Disk.ContentSector)
-	if keeper.Disk.Sector == 0 || m.Disk.Sector <= most {
+	if m.Disk.Sector <= most {
 		return nil
 	}
 	return fmt.Errorf("%s has sectors of %d bytes, and the volume would get them too. But the %s on %s are made for sectors of at most %d bytes, and could not be used any more.\n"+

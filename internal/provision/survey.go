@@ -45,8 +45,8 @@ func (a *agent) takeSurvey() (*survey, error) {
 
 // surveyNode is takeSurvey without the disks. It also reports whether the resource is up.
 func (a *agent) surveyNode() (s *survey, isUp bool, err error) {
-	if os.Geteuid() != 0 {
-		return nil, false, errors.New("this needs root: run the command as root, or write root@ before the host")
+	if err := client.CheckLevel(); err != nil {
+		return nil, false, err
 	}
 	s = &survey{Addresses: ownAddresses(), Warnings: machineWarnings()}
 	if s.Name, err = os.Hostname(); err != nil {
@@ -62,7 +62,6 @@ func (a *agent) surveyNode() (s *survey, isUp bool, err error) {
 	}
 	running, err := daemonResources("")
 	s.Running = err == nil
-	s.Encrypts = !s.Running || daemonEncrypts()
 	for _, r := range running {
 		if r.Name == a.job.Resource {
 			isUp = true

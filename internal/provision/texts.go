@@ -176,9 +176,6 @@ func (c *change) checkFinalTexts() error {
 		if p != c.lead && c.targets[p.name].wanted == nil {
 			continue
 		}
-		if (c.addsDemand || c.lead.Definition.Demands) && !p.Encrypts {
-			return errOldRelease(p.name)
-		}
 		r, err := p.do(stepTry, changeRequest{Text: []byte(c.finalText(p))})
 		if err != nil {
 			return err

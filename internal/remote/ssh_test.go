@@ -64,9 +64,9 @@ func TestReasonReachesTheCaller(t *testing.T) {
 		t.Setenv("CODE", x.code)
 		t.Setenv("SAID", x.said)
 		var shown strings.Builder
-		s, err := Open("node", "verb", &shown)
+		s, err := Open("node", Service, &shown)
 		if err == nil {
-			err = s.Ask(1, new(int))
+			err = s.Ask(struct{}{}, new(struct{}))
 		}
 		if err == nil || !strings.Contains(err.Error(), x.want) || strings.Contains(err.Error(), "Welcome") || shown.String() != x.said {
 			t.Errorf("a session: %v, want %s", err, x.want)

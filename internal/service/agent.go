@@ -4,20 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"time"
 
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/proc/program"
 	"github.com/urbd/urbd/internal/proc/systemd"
+	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/internal/remote"
 	"github.com/urbd/urbd/internal/service/promoter"
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
-
-// protocolVersion changes when a node of another release would misread a request.
-const protocolVersion = 1
 
 // step is what a node is asked to do. Each reply has the node's state after the step.
 type step string
@@ -40,20 +37,15 @@ const (
 const moveLifetime = 10 * time.Second
 
 type request struct {
-	Version  int
 	Step     step
 	Resource string
 	Service  *servicefile.Service
 	Mode     servicefile.Mode
 	Why      string // for stepRepel, as in servicefile.Move
-
-	KnowsChecks bool // It is false in release 0.4, which would drop the check of a service.
 }
 
 // state is what a node has.
 type state struct {
-	Error string
-
 	Service *servicefile.Service // nil if it has none, or one that cannot be read
 	HasFile bool
 	Status  *servicefile.Status // nil if no promoter is at work
@@ -71,36 +63,21 @@ type state struct {
 
 	// Doubts name the units that could not be kept to one node. They refuse a set-up, but a service that exists goes on.
 	Doubts []string
-	// HasFences is true if the node keeps all members of a service to one node, and runs its check. Release 0.4 does neither.
-	HasFences bool
-	Unnamed   []string // The members that were not named.
-	Unsure    []string // It is members.Set.Unsure.
+	Unsure []string // It is members.Set.Unsure.
 }
 
-// Serve answers the requests of this package until in ends. setup is the path of urbdsetup.
-func Serve(in io.Reader, out io.Writer, setup string) error {
-	return remote.Serve(in, out, func(q *request) *state {
-		s := &state{HasFences: true}
-		if err := s.do(q, setup); err != nil {
-			s.Error = err.Error()
-		}
-		return s
-	})
+// Handler returns the agent's handler for the requests of this package. setup is the path of urbdsetup.
+func Handler(setup string) remote.Handler {
+	return remote.Handle(func(_ release.Level, q *request, s *state) error { return s.do(q, setup) })
 }
 
 func (s *state) do(q *request, setup string) (err error) {
 	ctx, name := context.Background(), q.Resource
 	switch {
-	case q.Version != protocolVersion:
-		return errors.New("this node has another release of urbd: install the same one on all nodes")
-	case os.Geteuid() != 0:
-		return errors.New("ssh has not logged in as root. Run the command as root, or set the user in ~/.ssh/config")
 	case CheckName(name) != nil:
 		return CheckName(name)
 	case q.Service != nil && q.Service.Check() != nil:
 		return q.Service.Check()
-	case q.Service != nil && !q.KnowsChecks && hasCheck(name):
-		return errors.New("the service has a check, which your release of urbd would drop. Run the command on this node")
 	}
 	switch q.Step {
 	case stepLook:
@@ -125,11 +102,6 @@ func (s *state) do(q *request, setup string) (err error) {
 	}
 	s.look(name)
 	return err
-}
-
-func hasCheck(name string) bool {
-	s, _ := servicefile.Read(name) // A file that cannot be read may be replaced.
-	return s != nil && s.CheckCommand != ""
 }
 
 func (s *state) look(name string) {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/urbd/urbd/internal/remote"
 	"github.com/urbd/urbd/internal/service/promoter"
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
@@ -19,10 +20,10 @@ func (j *Job) Set(want *servicefile.Service) error {
 		return err
 	}
 	if err := check(j.nodes, want); err != nil {
-		return unchanged(err)
+		return remote.Unchanged(err)
 	}
-	if err := j.doubts(want); err != nil {
-		return unchanged(err)
+	if err := j.doubts(); err != nil {
+		return remote.Unchanged(err)
 	}
 	restarts := j.find(func(n *node) bool { return n.IsHere && (n.Service == nil || !n.Service.HasSameParts(want)) }) != nil
 	j.showPlan(want, restarts)
@@ -47,9 +48,6 @@ func check(nodes []*node, want *servicefile.Service) error {
 	for _, n := range nodes {
 		if err := n.ask(request{Step: stepCheck, Service: want}); err != nil {
 			return err
-		}
-		if want.CheckCommand != "" && !n.HasFences {
-			n.refuse("its release of urbd does not know --check. Install this release there first")
 		}
 		for _, text := range n.Refusals {
 			refusals = append(refusals, fmt.Errorf("%s: %s", n.name, text))
@@ -200,7 +198,7 @@ func (j *Job) SetMode(mode servicefile.Mode) error {
 		return nil
 	case mode == servicefile.Run:
 		if err := check(j.nodes, s); err != nil {
-			return unchanged(err)
+			return remote.Unchanged(err)
 		}
 		hasFailed := j.holder() == nil && !j.nodes[0].IsClient && j.nodes[0].failures() > 0
 		return j.start(s.InMode(mode), j.holderFirst(), hasFailed)

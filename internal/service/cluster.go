@@ -2,14 +2,12 @@ package service
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/urbd/urbd/internal/cli/terminal"
 	"github.com/urbd/urbd/internal/remote"
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
@@ -37,7 +35,7 @@ type node struct {
 }
 
 func (n *node) ask(q request) error {
-	q.Version, q.Resource, q.KnowsChecks = protocolVersion, n.resource, true
+	q.Resource = n.resource
 	var now state
 	err := n.session.Ask(q, &now)
 	if err == nil {
@@ -72,7 +70,7 @@ func (n *node) failures() int {
 
 // reach starts the agent of one more host.
 func (j *Job) reach(host string) (*node, error) {
-	session, err := remote.Open(host, "service-node", j.Err)
+	session, err := remote.Open(host, remote.Service, j.Err)
 	if err != nil {
 		return nil, err
 	}
@@ -85,16 +83,11 @@ func (j *Job) reach(host string) (*node, error) {
 	return n, nil
 }
 
-// reachAll starts the agents one after the other, because ssh may ask for a password.
 func (j *Job) reachAll() error {
-	for _, host := range j.Hosts {
-		if _, err := j.reach(host); errors.Is(err, remote.ErrNoSSH) {
-			return unchanged(fmt.Errorf("%w. If that node is down, add --without %s, and repeat the command when it is back", err, host))
-		} else if err != nil {
-			return unchanged(err)
-		}
-	}
-	return nil
+	return remote.ReachAll(j.Hosts, func(host string) error {
+		_, err := j.reach(host)
+		return err
+	})
 }
 
 func (j *Job) close() {
@@ -103,8 +96,6 @@ func (j *Job) close() {
 	}
 	j.nodes = nil
 }
-
-func unchanged(err error) error { return fmt.Errorf("%w.\nNothing was changed", err) }
 
 func (j *Job) find(fits func(*node) bool) *node {
 	if i := slices.IndexFunc(j.nodes, fits); i >= 0 {
@@ -155,8 +146,8 @@ func (j *Job) confirm() (bool, error) {
 	if j.DryRun {
 		return false, nil
 	}
-	if !j.Yes && !terminal.Confirmed(j.In, j.Out) {
-		return false, unchanged(errors.New("the plan was not confirmed. Answer 'yes', or add --yes in a script"))
+	if err := remote.Confirm(j.Yes, j.In, j.Out); err != nil {
+		return false, err
 	}
 	fmt.Fprintln(j.Out)
 	return true, nil

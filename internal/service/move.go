@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/urbd/urbd/internal/remote"
 	"github.com/urbd/urbd/internal/service/promoter"
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
@@ -24,7 +25,7 @@ func (j *Job) Move(to string) error {
 		}
 	}
 	if err != nil {
-		return unchanged(err)
+		return remote.Unchanged(err)
 	}
 	s, from := j.service(), j.holder()
 	if s != nil && s.Mode == servicefile.Stopped {
@@ -37,7 +38,7 @@ func (j *Job) Move(to string) error {
 	}
 	switch {
 	case err != nil:
-		return unchanged(err)
+		return remote.Unchanged(err)
 	case target == from && (s == nil || from.isRunning()):
 		fmt.Fprintf(j.Out, "%s is on %s already.\n", what, target.name)
 		return nil
@@ -117,7 +118,7 @@ func (j *Job) moveRole(from, to *node) error {
 		return to.do(stepPrimary)
 	}
 	if err := from.do(stepSecondary); err != nil {
-		return unchanged(err)
+		return remote.Unchanged(err)
 	}
 	err := to.do(stepPrimary)
 	if err == nil {

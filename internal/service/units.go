@@ -20,13 +20,14 @@ func (s *state) checkUnits(ctx context.Context, name string, want *servicefile.S
 		return err
 	}
 	s.Doubts, s.Unsure = set.Doubts, set.Unsure
+	var unnamed []string
 	for _, m := range set.Members {
 		if !m.IsNamed {
-			s.Unnamed = append(s.Unnamed, m.Name)
+			unnamed = append(unnamed, m.Name)
 		}
 	}
-	if len(s.Unnamed) > 0 {
-		s.plan("These units belong to the service too: %s.", strings.Join(s.Unnamed, ", "))
+	if len(unnamed) > 0 {
+		s.plan("These units belong to the service too: %s.", strings.Join(unnamed, ", "))
 	}
 	if len(set.Shared) > 0 {
 		s.plan("These stay on all nodes, because others use them too: %s. Name each with --unit that is to move.", strings.Join(set.Shared, ", "))
@@ -73,7 +74,7 @@ func (s *state) checkOrder(ctx context.Context, name string, units []string) err
 }
 
 // doubts returns why a service that has passed check is not to be set up all the same.
-func (j *Job) doubts(want *servicefile.Service) error {
+func (j *Job) doubts() error {
 	var all []error
 	for _, n := range j.nodes {
 		for _, text := range n.Doubts {
@@ -85,10 +86,6 @@ func (j *Job) doubts(want *servicefile.Service) error {
 					"If it belongs to the service, give '--unit %[2]s' before the other units. If each node is to have its own, give '--shared %[2]s'", n.name, unit))
 			}
 		}
-	}
-	old := j.find(func(n *node) bool { return !n.HasFences && (!n.IsClient || want.OnDiskless) })
-	if n := j.find(func(n *node) bool { return len(n.Unnamed) > 0 }); n != nil && old != nil {
-		all = append(all, fmt.Errorf("%s has a release of urbd that would let %s run on several nodes. Install this release there first", old.name, strings.Join(n.Unnamed, ", ")))
 	}
 	return errors.Join(all...)
 }

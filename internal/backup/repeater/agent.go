@@ -14,15 +14,10 @@ import (
 	"github.com/urbd/urbd/internal/backup/farcopy"
 	"github.com/urbd/urbd/internal/backup/folder"
 	"github.com/urbd/urbd/internal/proc/systemd"
+	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/internal/remote"
 	"github.com/urbd/urbd/internal/service"
 	"github.com/urbd/urbd/internal/service/promoter"
-)
-
-const (
-	agentVerb = "repeater-node"
-	// protocolVersion changes when a node of another release would misread a request.
-	protocolVersion = 1
 )
 
 // step is what a node is asked to do.
@@ -37,7 +32,6 @@ const (
 )
 
 type request struct {
-	Version  int
 	Step     step
 	Resource string
 	Schedule *farcopy.Schedule
@@ -47,33 +41,28 @@ type request struct {
 	IsCarried bool
 }
 
-// reply has what a node has after a step. A node of 0.4 gives only the first two fields.
+// reply has what a node has after a step.
 type reply struct {
-	Error    string
-	Schedule *farcopy.Schedule // It is nil if the node has none.
-
-	CanWatch   bool            // The node's release makes folders, reports its status, and can be a witness.
-	Unreadable string          // Why Schedule cannot be used.
-	Report     *peerReport     // It is nil unless the unit runs.
-	Listing    *folder.Listing // That of stepCheck and stepMake. It is nil if the folder has not been made.
+	Schedule   *farcopy.Schedule // It is nil if the node has none.
+	Unreadable string            // Why Schedule cannot be used.
+	Report     *peerReport       // It is nil unless the unit runs.
+	Listing    *folder.Listing   // That of stepCheck and stepMake. It is nil if the folder has not been made.
 }
 
-// Serve answers the requests of this package until in ends.
-func Serve(in io.Reader, out io.Writer) error {
-	// The unit has no terminal for a password, and no agent with keys. So the check must do without them.
-	_, _ = unix.Setsid() // It fails below sshd, which has done the same.
-	if err := os.Unsetenv("SSH_AUTH_SOCK"); err != nil {
+// Handler returns the agent's handler for the requests of this package.
+func Handler() remote.Handler {
+	return remote.Handle(func(_ release.Level, q *request, r *reply) error {
+		if err := service.CheckName(q.Resource); err != nil {
+			return err
+		}
+		// The unit has no terminal for a password, and no agent with keys. So the check must do without them.
+		_, _ = unix.Setsid() // It fails below sshd, which has done the same, and from the second request on.
+		if err := os.Unsetenv("SSH_AUTH_SOCK"); err != nil {
+			return err
+		}
+		err := q.do(context.Background(), r)
+		r.describe(farcopy.Look(q.Resource))
 		return err
-	}
-	return remote.Serve(in, out, func(q *request) (r reply) {
-		r.CanWatch = true
-		if err := q.do(context.Background(), &r); err != nil {
-			r.Error = err.Error()
-		}
-		if service.CheckName(q.Resource) == nil {
-			r.describe(farcopy.Look(q.Resource))
-		}
-		return r
 	})
 }
 
@@ -91,12 +80,6 @@ func (r *reply) describe(b *farcopy.Backup) {
 
 func (q *request) do(ctx context.Context, r *reply) (err error) {
 	switch {
-	case q.Version != protocolVersion:
-		return errors.New("this node has another release of urbd: install the same one on all nodes")
-	case os.Geteuid() != 0:
-		return errors.New("ssh has not logged in as root. Run the command as root, or set the user in ~/.ssh/config")
-	case service.CheckName(q.Resource) != nil:
-		return service.CheckName(q.Resource)
 	case q.Schedule != nil && q.Schedule.Check() != nil:
 		return q.Schedule.Check()
 	case q.Step == stepLook:

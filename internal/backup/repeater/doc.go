@@ -1,6 +1,6 @@
 // Package repeater is "urbdadm backup --every".
 //
-//	Set, Spread, Remove --package remote--> Serve, one agent on each node --writes--> the schedule, and enables the unit
+//	Set, Spread, Remove --package remote--> Handler, in the agent on each node --writes--> the schedule, and enables the unit
 //	the unit: Run --looks at, and sends to--> the folder
 //
 // The units of the nodes with disks never talk to each other. Each looks at the folder. watch.go decides which state there counts as

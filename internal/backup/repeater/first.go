@@ -2,7 +2,6 @@ package repeater
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -28,9 +27,6 @@ type beginning struct {
 
 // awaitFirst returns the end of a sentence that says how far the backup is.
 func (j *Job) awaitFirst(s *farcopy.Schedule) (string, error) {
-	if !slices.ContainsFunc(j.senders(), func(n *node) bool { return n.CanWatch }) {
-		return "the release on the nodes with disks does not tell whether it has begun", nil
-	}
 	for began := time.Now(); ; time.Sleep(pollPeriod) {
 		for _, n := range j.nodes {
 			if err := j.ask(n, request{Step: stepLook}); err != nil {
@@ -53,7 +49,6 @@ func (j *Job) awaitFirst(s *farcopy.Schedule) (string, error) {
 }
 
 func beginningOf(nodes []*node, schedule *farcopy.Schedule) (b beginning) {
-	hasOldSender := slices.ContainsFunc(nodes, func(n *node) bool { return !n.isWitness && !n.CanWatch })
 	senders, unaware := 0, 0
 	for _, n := range nodes {
 		if !n.isWitness {
@@ -73,7 +68,7 @@ func beginningOf(nodes []*node, schedule *farcopy.Schedule) (b beginning) {
 			b.obstacles = append(b.obstacles, fmt.Sprintf("\n%s: %s", n.Host, s.Error))
 		case hasState && s.Error == "":
 			b.success = "the folder has a state of it"
-		case b.success == "" && (s.IsCopying || s.IsBusy && hasOldSender):
+		case b.success == "" && s.IsCopying:
 			b.success = "its first state is on the way"
 		case s.IsUnfit:
 			b.obstacles = append(b.obstacles, fmt.Sprintf("\n%s: the resource is not up there, or has no good disks or no quorum", n.Host))

@@ -1,7 +1,6 @@
 package repeater
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -9,7 +8,6 @@ import (
 
 	"github.com/urbd/urbd/internal/backup"
 	"github.com/urbd/urbd/internal/backup/farcopy"
-	"github.com/urbd/urbd/internal/cli/terminal"
 	"github.com/urbd/urbd/internal/remote"
 )
 
@@ -38,7 +36,7 @@ type node struct {
 
 func (j *Job) ask(n *node, q request) error {
 	n.reply = reply{}
-	q.Version, q.Resource, q.Anew = protocolVersion, j.Resource, j.Anew
+	q.Resource, q.Anew = j.Resource, j.Anew
 	return n.Ask(q, &n.reply)
 }
 
@@ -49,7 +47,7 @@ func (j *Job) senders() []*node {
 
 // reach starts the agent of a host, and asks for its schedule.
 func (j *Job) reach(host string) error {
-	session, err := remote.Open(host, agentVerb, j.Err)
+	session, err := remote.Open(host, remote.Schedule, j.Err)
 	if err != nil {
 		return err
 	}
@@ -58,38 +56,14 @@ func (j *Job) reach(host string) error {
 	return j.ask(n, request{Step: stepLook})
 }
 
-// reachAll starts the agents one after the other, because ssh may ask for a password.
-func (j *Job) reachAll() error {
-	for _, host := range j.Hosts {
-		err := j.reach(host)
-		if errors.Is(err, remote.ErrNoSSH) {
-			err = fmt.Errorf("%w. If that node is down, add --without %s, and repeat the command when it is back", err, host)
-		}
-		if err != nil {
-			return unchanged(err)
-		}
-	}
-	return nil
-}
-
 func (j *Job) close() {
 	for _, n := range j.nodes {
 		_ = n.Close() // Every step has had its answer.
 	}
 }
 
-func unchanged(err error) error { return fmt.Errorf("%w.\nNothing was changed", err) }
-
 func (j *Job) unfinished(err error) error {
 	return fmt.Errorf("%w\nThe backup of %s is not as you want it on all nodes yet. Remove the cause and repeat the same command", err, j.Resource)
-}
-
-// confirm asks whether the plan that has been shown is wanted.
-func (j *Job) confirm() error {
-	if !j.Yes && !terminal.Confirmed(j.In, j.Out) {
-		return unchanged(errors.New("the plan was not confirmed. Answer 'yes', or add --yes in a script"))
-	}
-	return nil
 }
 
 func describe(s *farcopy.Schedule) string {
@@ -106,23 +80,20 @@ func describe(s *farcopy.Schedule) string {
 // Set has the nodes keep a schedule, after showing the plan. It returns when a backup is under way.
 func (j *Job) Set(want *farcopy.Schedule) error {
 	defer j.close()
-	if err := j.reachAll(); err != nil {
+	if err := remote.ReachAll(j.Hosts, j.reach); err != nil {
 		return err
 	}
 	for _, n := range j.senders() {
 		if err := j.ask(n, request{Step: stepCheck, Schedule: want}); err != nil {
-			return unchanged(err)
+			return remote.Unchanged(err)
 		}
-	}
-	if j.Keep != nil && j.Keep.Minutely > 0 && !j.knowsMinutes() {
-		return unchanged(errors.New("a node or the folder's host has a release that does not know --keep-minutely. Leave it out, or install this release there"))
 	}
 	want, rule := j.chooseRule(want)
 	j.showPlan(want, j.describeRule(rule))
 	if j.DryRun {
 		return nil
 	}
-	if err := j.confirm(); err != nil {
+	if err := remote.Confirm(j.Yes, j.In, j.Out); err != nil {
 		return err
 	}
 	if err := j.install(want); err != nil {
@@ -140,10 +111,6 @@ func (j *Job) showPlan(want *farcopy.Schedule, rule string) {
 	fmt.Fprintf(j.Out, "Plan to back %s up %s:\n", j.Resource, describe(want))
 	for _, n := range j.nodes {
 		fmt.Fprintf(j.Out, "\n%s\n", n.Host)
-		if n.isWitness && !n.CanWatch {
-			fmt.Fprintln(j.Out, "  Nothing. It has no disk, and its release cannot watch a backup.")
-			continue
-		}
 		if n.Schedule != nil && !n.Schedule.Equal(want) {
 			fmt.Fprintf(j.Out, "  End the backup %s.\n", describe(n.Schedule))
 		}
@@ -156,7 +123,7 @@ func (j *Job) showPlan(want *farcopy.Schedule, rule string) {
 	if isLocal(want) && len(j.senders()) > 1 {
 		fmt.Fprintf(j.Out, "Unless the nodes share %s, each of them keeps a backup of its own there.\n", want.Folder)
 	}
-	if slices.ContainsFunc(j.senders(), func(n *node) bool { return n.CanWatch && n.Listing == nil }) {
+	if slices.ContainsFunc(j.senders(), func(n *node) bool { return n.Listing == nil }) {
 		fmt.Fprintf(j.Out, "%s holds no backup yet, and is begun.\n", want.Folder)
 	}
 	fmt.Fprint(j.Out, rule)
@@ -171,9 +138,6 @@ func isLocal(s *farcopy.Schedule) bool {
 func (j *Job) install(want *farcopy.Schedule) error {
 	watched := *want
 	for _, n := range j.senders() {
-		if !n.CanWatch {
-			continue
-		}
 		if err := j.ask(n, request{Step: stepMake, Schedule: want}); err != nil {
 			return fmt.Errorf("%w.\nNo schedule was changed", err)
 		}
@@ -185,7 +149,7 @@ func (j *Job) install(want *farcopy.Schedule) error {
 		}
 	}
 	for _, n := range j.nodes {
-		if n.isWitness && n.CanWatch {
+		if n.isWitness {
 			if err := j.ask(n, request{Step: stepInstall, Schedule: &watched, IsCarried: true}); err != nil {
 				return j.unfinished(err)
 			}
@@ -197,7 +161,7 @@ func (j *Job) install(want *farcopy.Schedule) error {
 // Remove ends the repeated backup on all nodes, after showing the plan.
 func (j *Job) Remove() error {
 	defer j.close()
-	if err := j.reachAll(); err != nil {
+	if err := remote.ReachAll(j.Hosts, j.reach); err != nil {
 		return err
 	}
 	if !slices.ContainsFunc(j.nodes, func(n *node) bool { return n.Schedule != nil }) {
@@ -214,7 +178,7 @@ func (j *Job) Remove() error {
 	if j.DryRun {
 		return nil
 	}
-	if err := j.confirm(); err != nil {
+	if err := remote.Confirm(j.Yes, j.In, j.Out); err != nil {
 		return err
 	}
 	for _, n := range j.nodes {

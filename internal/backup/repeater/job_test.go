@@ -13,20 +13,18 @@ import (
 func nodeThatSays(r reply) *node { return &node{Session: &remote.Session{Host: "beta"}, reply: r} }
 
 func TestRuleOfASchedule(t *testing.T) {
-	folderWith := func(k folder.Keep) reply { return reply{CanWatch: true, Listing: &folder.Listing{ID: "F", Keep: k}} }
+	folderWith := func(k folder.Keep) reply { return reply{Listing: &folder.Listing{ID: "F", Keep: k}} }
 	const often = "--keep-daily 7, with --keep-hourly 24, with --keep-last 12, with --keep-minutely 30"
 	for name, c := range map[string]struct {
 		seconds int64
 		reply   reply
 		options string
 	}{
-		"a new folder":                 {30, reply{CanWatch: true}, often},
+		"a new folder":                 {30, reply{}, often},
 		"a folder of single backups":   {30, folderWith(folder.DefaultKeep), often},
-		"the command is repeated":      {30, folderWith(defaultRule(time.Second, true)), often},
-		"a node of 0.4":                {30, reply{}, "--keep-daily 7, with --keep-hourly 24, with --keep-last 60"},
-		"a receiver of 0.4":            {30, reply{CanWatch: true, Listing: &folder.Listing{Keep: folder.DefaultKeep}}, "--keep-daily 7, with --keep-hourly 24, with --keep-last 60"},
-		"hourly":                       {3600, reply{CanWatch: true}, "--keep-daily 7, with --keep-hourly 24, with --keep-last 3"},
-		"daily":                        {86400, reply{CanWatch: true}, "--keep-daily 7, with --keep-last 3"},
+		"the command is repeated":      {30, folderWith(defaultRule(time.Second)), often},
+		"hourly":                       {3600, reply{}, "--keep-daily 7, with --keep-hourly 24, with --keep-last 3"},
+		"daily":                        {86400, reply{}, "--keep-daily 7, with --keep-last 3"},
 		"a rule that somebody has set": {30, folderWith(folder.Keep{Monthly: 12}), ""},
 	} {
 		j := &Job{nodes: []*node{nodeThatSays(c.reply)}}
@@ -38,7 +36,7 @@ func TestRuleOfASchedule(t *testing.T) {
 }
 
 func TestDefaultRuleGivesWayToAChosenOne(t *testing.T) {
-	usual, chosen := defaultRule(time.Second, true), folder.Keep{Monthly: 12}
+	usual, chosen := defaultRule(time.Second), folder.Keep{Monthly: 12}
 	if ruleOfRound(&usual, chosen, false) != nil {
 		t.Error("a default replaces a rule that was chosen later")
 	}
@@ -79,7 +77,7 @@ func TestBeginning(t *testing.T) {
 	} {
 		var nodes []*node
 		for _, s := range c.statuses {
-			nodes = append(nodes, nodeThatSays(reply{CanWatch: true, Report: &peerReport{Status: s, Date: now}}))
+			nodes = append(nodes, nodeThatSays(reply{Report: &peerReport{Status: s, Date: now}}))
 		}
 		if b := beginningOf(nodes, &farcopy.Schedule{Seconds: 30}); (b.success != "") != c.isSuccess || b.isFinal != c.isFinal {
 			t.Errorf("%s: %+v", name, b)

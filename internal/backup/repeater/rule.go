@@ -13,18 +13,13 @@ import (
 
 // This file chooses the rule by which a repeated backup keeps its states.
 
-// defaultRule thins out over those of minutes, hours and days that are longer than the period. Nodes and receivers of 0.4
-// know no minutes.
-func defaultRule(period time.Duration, knowsMinutes bool) folder.Keep {
+// defaultRule thins out over those of minutes, hours and days that are longer than the period.
+func defaultRule(period time.Duration) folder.Keep {
 	k := folder.DefaultKeep
 	if period < 24*time.Hour {
 		k.Hourly = 24
 	}
-	switch {
-	case period >= time.Hour:
-	case !knowsMinutes:
-		k.Last = 60
-	default:
+	if period < time.Hour {
 		k.Last, k.Minutely = 12, 30
 	}
 	return k
@@ -32,7 +27,9 @@ func defaultRule(period time.Duration, knowsMinutes bool) folder.Keep {
 
 // isDefault reports whether nobody needs to have chosen a rule.
 func isDefault(k folder.Keep) bool {
-	return slices.Contains([]folder.Keep{folder.DefaultKeep, defaultRule(time.Hour, true), defaultRule(time.Minute, true), defaultRule(time.Minute, false)}, k)
+	withoutMinutes := defaultRule(time.Hour) // A schedule that was stored for a node or a receiver of 0.4 has it.
+	withoutMinutes.Last = 60
+	return slices.Contains([]folder.Keep{folder.DefaultKeep, defaultRule(time.Hour), defaultRule(time.Minute), withoutMinutes}, k)
 }
 
 // ruleOfRound returns the rule that a round sets, or nil. A schedule that has only a default sets it with its first state, and
@@ -63,12 +60,8 @@ func (j *Job) chooseRule(want *farcopy.Schedule) (*farcopy.Schedule, *folder.Kee
 	if slices.ContainsFunc(j.senders(), func(n *node) bool { return n.Listing != nil && !isDefault(n.Listing.Keep) }) {
 		return want, nil
 	}
-	k := defaultRule(want.Period(), j.knowsMinutes())
+	k := defaultRule(want.Period())
 	return withRule(*want, k), &k
-}
-
-func (j *Job) knowsMinutes() bool {
-	return !slices.ContainsFunc(j.senders(), func(n *node) bool { return !n.CanWatch || n.Listing != nil && n.Listing.ID == "" })
 }
 
 // describeRule names the rule, and the states that it removes from each folder.

@@ -80,8 +80,8 @@ func Run(ctx context.Context, b *farcopy.Backup, o backup.Options, attachments f
 		send: func(ctx context.Context, folderID string, rule *folder.Keep, progress func(backup.Step, int64, int64)) (backup.Result, error) {
 			o := o
 			o.Keep = rule
-			// The look has just found the folder. A receiver of 0.4 does not tell its ID.
-			o.FolderID, o.Anew, o.AnyDate, o.Progress = folderID, folderID == "", true, progress
+			// The look has just found the folder.
+			o.FolderID, o.Anew, o.AnyDate, o.Progress = folderID, false, true, progress
 			o.Attachments = attachments()
 			return send(ctx, o)
 		},
@@ -188,12 +188,12 @@ func (r *runner) lookAtFolder(ctx context.Context, resource *control.Resource) e
 	r.seen = r.watch.see(&l, began, now)
 	r.seen.isOwed = r.seen.isOwed || r.seen.state < r.status.Owed
 	switch {
-	case r.schedule.FolderID == "" && l.ID != "" && r.seen.state != 0: // The schedule is of 0.4.
+	case r.schedule.FolderID == "" && r.seen.state != 0: // The schedule is of 0.4.
 		r.schedule.FolderID = l.ID
 		if err := farcopy.Write(r.name, &r.schedule); err != nil {
 			r.log.Warn().Err(err).Msg("the schedule could not be bound to its folder")
 		}
-	case r.seen.fault == nil && l.ID != "" && r.schedule.FolderID != "" && l.ID != r.schedule.FolderID:
+	case r.seen.fault == nil && r.schedule.FolderID != "" && l.ID != r.schedule.FolderID:
 		r.seen.fault = replaced(r.name, &r.schedule)
 	}
 	return nil

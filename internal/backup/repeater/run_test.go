@@ -243,7 +243,7 @@ func TestStateCountsAfterManyGenerations(t *testing.T) {
 	})
 }
 
-// A node of 0.4 goes on sending when it is cut off.
+// A sender may go on with old data when it is cut off.
 func TestOldDataUnderNewDatesAreOld(t *testing.T) {
 	onStage(t, 10*time.Second, func(s *stage) {
 		s.start()

@@ -87,19 +87,19 @@ func askPeers(ctx context.Context, r *control.Resource, folder string) (found pe
 }
 
 func askPeer(ctx context.Context, host, resource, folder string) (peerReport, error) {
-	session, err := remote.Open(host, agentVerb, io.Discard)
+	session, err := remote.Open(host, remote.Schedule, io.Discard)
 	if err != nil {
 		return peerReport{}, err
 	}
 	defer context.AfterFunc(ctx, session.Kill)()
 	var r reply
-	err = session.Ask(request{Version: protocolVersion, Step: stepLook, Resource: resource}, &r)
+	err = session.Ask(request{Step: stepLook, Resource: resource}, &r)
 	_ = session.Close() // Ask has told of any failure.
 	switch {
 	case err != nil:
 		return peerReport{}, err
 	case r.Report == nil || r.Report.Status.Folder != folder:
-		return peerReport{}, fmt.Errorf("%s does not keep this schedule, or has an earlier release. Run 'urbdadm health' there", host)
+		return peerReport{}, fmt.Errorf("%s does not keep this schedule. Run 'urbdadm health' there", host)
 	}
 	r.Report.node = host
 	return *r.Report, nil

@@ -21,9 +21,6 @@ import (
 
 // This file has "backup --every", and the two commands behind it.
 
-var repeaterNodeVerb = verb.Verb{Name: "repeater-node", IsExpert: true, Run: run(command.repeaterNode),
-	Help: "do one node's part of backup --every, which runs this command through ssh", Example: "repeater-node"}
-
 var repeaterVerb = verb.Verb{Name: "repeater", IsExpert: true, Run: run(command.repeater), Usage: "RESOURCE",
 	Help: "repeat the backup of a resource whenever it is this node's turn; the unit urbd-backup@ runs this command", Example: "repeater db"}
 
@@ -110,13 +107,6 @@ func placeOf(word string) (backup.Place, error) {
 		return backup.Place{}, b.Unreadable
 	}
 	return backup.ParsePlace(b.Folder)
-}
-
-func (c command) repeaterNode() int {
-	if err := repeater.Serve(c.In, c.Out); err != nil {
-		return c.Refuse(verb.ExitExecute, err, "Run 'urbdadm backup --every' instead.")
-	}
-	return 0
 }
 
 func (c command) repeater() int {

@@ -2,17 +2,16 @@ package e2e
 
 import (
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/urbd/urbd/scripts/gotool"
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-// init writes the demand for encryption. apply adds it only when no node has the daemon of 0.4.
+// init writes the demand for encryption. apply adds it to files that lack it, also beside a daemon of 0.5.
 func TestApply_Demand(t *testing.T) {
 	const demand = "require-encryption yes;"
-	released := native.Release(t, gotool.Release04)
+	released := native.Release(t, gotool.Release05)
 	w := newWorkshop(t, threeNodes, "alpha", "beta", "gamma")
 	alpha, gamma := w.Nodes[0], w.Nodes[2]
 	w.edit(demand, "", w.Nodes...)
@@ -24,15 +23,6 @@ func TestApply_Demand(t *testing.T) {
 	}
 	w.awaitRecord()
 	w.startLoad(1)
-	if w.apply(alpha, threeNodes); strings.Contains(w.fileOf(alpha), demand) {
-		t.Fatal("apply has written the demand beside 0.4")
-	}
-	w.edit("protocol C;", "protocol C; "+demand, alpha)
-	w.refuses(alpha, "apply demo --yes", "gamma runs an older release")
-	w.edit(" "+demand, "", alpha)
-
-	gamma.Upgrade()
-	w.awaitRecord()
 	expectText(t, w.apply(alpha, ""), "gets 'require-encryption yes'")
 	w.endLoad()
 	w.expectNodes(threeNodes)

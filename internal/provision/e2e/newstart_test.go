@@ -122,11 +122,16 @@ func TestNewStart_OnEqualDisks(t *testing.T) {
 
 func TestNewStart_FromAFolderOf04(t *testing.T) {
 	released := native.Release(t, gotool.Release04)
+	folder, want := t.TempDir()+"/old", noise(4, mib)
+	t.Run("0.4 stores it", func(t *testing.T) {
+		old := native.New(t, native.Options{DiskMB: 16, Program: released + "/urbd"}).Nodes[0]
+		old.Run("urbdadm", "primary", "r0")
+		write(t, old, native.Minor(0, 0), 0, want)
+		old.Run(released+"/urbdadm", "backup", "r0", folder)
+	})
 	c := freshMachines(t, "alpha", "beta")
-	alpha, beta, want := c.Nodes[0], c.Nodes[1], noise(4, mib)
-	alpha.Shell("mount -t tmpfs own /var/backups; urbdadm init demo alpha:/dev/sdb beta:/dev/sdb --yes; urbdadm wait-sync demo")
-	write(t, alpha, 1, 0, want)
-	alpha.Run(released+"/urbdadm", "backup", "demo", "/var/backups/old")
+	alpha, beta := c.Nodes[0], c.Nodes[1]
+	alpha.Shell("mount -t tmpfs own /var/backups; cp -a " + folder + " /var/backups/old")
 	const listFolder = "find /var/backups/old -printf '%p %s %T@ %C@\\n'"
 	before := alpha.Run("sh", "-c", listFolder)
 	expectText(t, beta.Run(strings.Fields("urbdadm init anew alpha:/dev/sdc beta:/dev/sdc --from alpha:/var/backups/old --yes")...), "holds no options", "anew is set up")

@@ -3,7 +3,6 @@ package verbs
 import (
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/urbd/urbd/internal/backup"
 	"github.com/urbd/urbd/internal/cli/getopt"
@@ -32,12 +31,6 @@ var initVerb = verb.Verb{Name: "init", Run: run(command.initResource),
 		{Name: "data-only", Arg: getopt.None, Help: "With --from, leave out the options, the handlers and the service that the state holds."},
 		{Name: "print", Arg: getopt.None, Help: "Print the configuration, and change nothing."},
 		{Name: "yes", Arg: getopt.None, Help: "Carry the plan out without asking."},
-	}}
-
-var initNodeVerb = verb.Verb{Name: "init-node", IsExpert: true, Run: run(command.initNode),
-	Help: "do one node's part of init, apply or destroy, which run this command through ssh", Example: "init-node",
-	Options: []verb.Option{
-		{Name: "only", Arg: getopt.Required, Help: "Give RESOURCE:DISK to refuse every other resource and disk, and all handlers. The disk may be a file, and no daemon is started."},
 	}}
 
 func (c command) initResource() int {
@@ -127,16 +120,4 @@ func (c command) readNodeOptions(spec *provision.Spec) (err error) {
 		}
 	}
 	return nil
-}
-
-func (c command) initNode() int {
-	var only *provision.Confinement
-	if c.Has("only") {
-		resource, disk, _ := strings.Cut(c.Last("only"), ":")
-		only = &provision.Confinement{Resource: resource, Disk: disk}
-	}
-	if err := provision.Serve(c.In, c.Out, only); err != nil {
-		return c.Refuse(verb.ExitExecute, err, "Run 'urbdadm init' instead.")
-	}
-	return 0
 }

@@ -1,10 +1,10 @@
-// Package verbs has urbdadm's verbs init, init-node, apply and destroy.
+// Package verbs has urbdadm's verbs init, apply and destroy.
 package verbs
 
 import "github.com/urbd/urbd/internal/verb"
 
 // All are the verbs of this feature.
-var All = []verb.Verb{initVerb, initNodeVerb, applyVerb, destroyVerb}
+var All = []verb.Verb{initVerb, applyVerb, destroyVerb}
 
 // command is one run of one of them.
 type command struct{ *verb.Call }

@@ -39,9 +39,6 @@ var moveVerb = verb.Verb{Name: "move", Run: run(command.move), Usage: "RESOURCE 
 	Help:    "hand the service, or else the role of the Primary, to another node, and take it back if that fails",
 	Details: "Type it on any node. Without NODE it chooses a node with an UpToDate disk. The service does not return by itself."}
 
-var serviceNodeVerb = verb.Verb{Name: "service-node", IsExpert: true, Run: run(command.serviceNode),
-	Help: "do one node's part of service and move, which run this command through ssh", Example: "service-node"}
-
 var promoterVerb = verb.Verb{Name: "promoter", IsExpert: true, Run: run(command.promoter), Usage: "RESOURCE",
 	Help: "run the service of a resource while this node is Primary; the unit urbd-promoter@ runs this command", Example: "promoter db"}
 
@@ -147,13 +144,6 @@ func (c command) move() int {
 		err = j.Move(to)
 	}
 	return c.Report(err)
-}
-
-func (c command) serviceNode() int {
-	if err := service.Serve(c.In, c.Out, c.Setup); err != nil {
-		return c.Refuse(verb.ExitExecute, err, "Run 'urbdadm service' instead.")
-	}
-	return 0
 }
 
 func (c command) promoter() int {

@@ -1,10 +1,10 @@
-// Package verbs has urbdadm's verbs service, move, service-node and promoter.
+// Package verbs has urbdadm's verbs service, move and promoter.
 package verbs
 
 import "github.com/urbd/urbd/internal/verb"
 
 // All are the verbs of this feature.
-var All = []verb.Verb{serviceVerb, moveVerb, serviceNodeVerb, promoterVerb}
+var All = []verb.Verb{serviceVerb, moveVerb, promoterVerb}
 
 // command is one run of one of them.
 type command struct{ *verb.Call }

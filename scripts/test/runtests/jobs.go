@@ -35,7 +35,7 @@ var jobs = []job{
 		commands:  []string{storm + "URBD_STORM_ONLY=$ONLY " + endlessTest + "-run ^TestBackupStorm$ ./internal/backup/farcopy/e2e"},
 	},
 	{
-		name: "backup-life", about: "a repeated backup through an upgrade from 0.4, and through the renewal of all nodes",
+		name: "backup-life", about: "a repeated backup through the renewal of all nodes",
 		commands: []string{"URBD_LIFE=1 " + endlessTest + "-run ^TestSchedule ./internal/backup/farcopy/e2e"},
 	},
 	{

@@ -20,7 +20,7 @@ import (
 // This file enters the verbs that the features bring along, and is their verb.Tool.
 
 func init() {
-	for _, v := range slices.Concat(backup.All, checksums.All, healthverbs.All, provision.All, scrub.All, service.All, view.All) {
+	for _, v := range slices.Concat(agentVerbs(), backup.All, checksums.All, healthverbs.All, provision.All, scrub.All, service.All, view.All) {
 		c := command{name: v.Name, noConfig: true, usage: v.Usage, help: v.Help, details: v.Details, example: v.Example, usageCode: v.UsageCode,
 			run: func(a *app, _ []target) int { return v.Run(a.callOf(&v)) }}
 		if v.IsExpert {

@@ -1,31 +1,35 @@
-// Package remote is how a command of urbdadm reaches its agents on the nodes.
+// Package remote is how a command of urbdadm reaches the agent on each node.
 //
-//	Open --ssh HOST urbdadm VERB--> Serve
+//	Open --ssh HOST urbdadm init-node--> Serve --> the Handler of a Feature
 //
-// Requests and replies are lines of JSON on the standard input and output of ssh. A command that needs no agent calls SSH
-// itself, which is the only place that runs ssh.
+// Requests and replies are lines of JSON on the standard input and output of ssh. Each is one object, which has the keys
+// of a head beside those of the feature. The first exchange is the hello: it has both levels, and must change nothing.
+//
+// A command that needs no agent calls SSH itself, which is the only place that runs ssh.
 package remote
 
 import (
 	"bufio"
+	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"os/exec"
 	"strings"
-)
 
-// replyMark begins each reply. A login script may print other lines.
-const replyMark = "urbd-init-reply "
+	"github.com/urbd/urbd/internal/jsonform"
+	"github.com/urbd/urbd/internal/release"
+)
 
 // A Session is the way to the agent of one node. It lasts for the whole run, so that ssh asks for a password only once.
 type Session struct {
 	Host    string
-	IsLocal bool // The agent runs on this machine, without ssh.
+	IsLocal bool          // The agent runs on this machine, without ssh.
+	Level   release.Level // It is that of the agent, from its first reply on.
 
+	feature Feature
 	process Command
 	in      io.WriteCloser
 	out     *bufio.Reader
@@ -38,10 +42,11 @@ func isThisMachine(host string) bool {
 	return err == nil && (host == own || host == short)
 }
 
-// Open starts "urbdadm verb" on a host, which may be written as user@host.
-func Open(host, verb string, stderr io.Writer) (s *Session, err error) {
+// Open starts the agent of a host, which may be written as user@host.
+func Open(host string, feature Feature, stderr io.Writer) (s *Session, err error) {
+	verb := verbOf05[feature]
 	name := host[strings.LastIndexByte(host, '@')+1:]
-	s = &Session{Host: host, IsLocal: isThisMachine(name) && os.Geteuid() == 0 && !HasRelay()}
+	s = &Session{Host: host, feature: feature, IsLocal: isThisMachine(name) && os.Geteuid() == 0 && !HasRelay()}
 	if s.IsLocal {
 		self, err := os.Executable()
 		if err != nil {
@@ -66,30 +71,47 @@ func Open(host, verb string, stderr io.Writer) (s *Session, err error) {
 	return s, nil
 }
 
-// Ask sends a request and waits for its reply. A reply with a field Error that is not empty is returned as an error.
-// Each error names the node.
+// Ask sends a request and waits for its reply, which is also filled in if the step has failed. Each error names the node.
 func (s *Session) Ask(request, reply any) error {
-	if err := json.NewEncoder(s.in).Encode(request); err != nil {
+	q, err := compose(request, head{Level: release.Current, Feature: s.feature})
+	if err != nil {
+		return err
+	}
+	q.completeRequestFor05()
+	if err := jsonform.Write(s.in, q); err != nil {
 		return s.lost()
 	}
 	for {
-		line, err := s.out.ReadString('\n')
+		line, err := s.out.ReadBytes('\n')
 		if err != nil {
 			return s.lost()
 		}
-		text, ok := strings.CutPrefix(line, replyMark)
-		if !ok {
-			continue
+		if text, isReply := bytes.CutPrefix(line, []byte(replyMark)); isReply {
+			return s.take(text, reply)
 		}
-		var failure struct{ Error string }
-		if err := errors.Join(json.Unmarshal([]byte(text), reply), json.Unmarshal([]byte(text), &failure)); err != nil {
-			return fmt.Errorf("%s: the reply is not understood: %w", s.Host, err)
-		}
-		if failure.Error != "" {
-			return fmt.Errorf("%s: %s", s.Host, failure.Error)
-		}
-		return nil
 	}
+}
+
+func (s *Session) take(text []byte, reply any) error {
+	var h head
+	if err := jsonform.Unmarshal(text, &h); err != nil {
+		return fmt.Errorf("%s: the reply is not understood: %w", s.Host, err)
+	}
+	if s.Level == 0 {
+		s.Level = release.Of(h.Level, replyHasMarksOf05(text))
+	}
+	if mayBe05 := s.Level == 0 && h.Error != ""; !mayBe05 { // A failure of 0.5 may lack its marks.
+		if err := release.Accept(s.Host, s.Level); err != nil {
+			return err
+		}
+	}
+	if err := jsonform.Unmarshal(text, reply); err != nil {
+		return fmt.Errorf("%s: the reply is not understood: %w", s.Host, err)
+	}
+	if h.Error != "" {
+		return fmt.Errorf("%s: %s", s.Host, h.Error)
+	}
+	return nil
 }
 
 // lost explains why the agent has ended.
@@ -113,23 +135,4 @@ func (s *Session) Kill() { _ = s.process.Process.Kill() } // It may have ended j
 func (s *Session) Close() error {
 	s.in.Close() // The agent ends when its input does.
 	return s.process.Wait()
-}
-
-// Serve answers the requests of a Session until in ends.
-func Serve[Request, Reply any](in io.Reader, out io.Writer, answer func(*Request) Reply) error {
-	for requests := json.NewDecoder(in); ; {
-		var q Request
-		if err := requests.Decode(&q); errors.Is(err, io.EOF) {
-			return nil
-		} else if err != nil {
-			return fmt.Errorf("this command is for urbdadm to run through ssh, and does not understand its input: %w", err)
-		}
-		text, err := json.Marshal(answer(&q))
-		if err == nil {
-			_, err = fmt.Fprintf(out, "\n%s%s\n", replyMark, text)
-		}
-		if err != nil {
-			return err
-		}
-	}
 }
