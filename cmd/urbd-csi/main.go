@@ -32,6 +32,7 @@ import (
 	"github.com/urbd/urbd/internal/cli/build"
 	"github.com/urbd/urbd/internal/jsonform"
 	"github.com/urbd/urbd/internal/pause"
+	"github.com/urbd/urbd/internal/remote"
 	witnesslink "github.com/urbd/urbd/internal/witness/link"
 )
 
@@ -245,7 +246,7 @@ func healthCommand(flags *flag.FlagSet) func(context.Context) error {
 func relayCommand(flags *flag.FlagSet) func(context.Context) error {
 	return func(ctx context.Context) error {
 		var routes link.Routes
-		if err := jsonform.Unmarshal([]byte(os.Getenv(link.RoutesEnv)), &routes); err != nil || flags.Arg(1) != "init-node" {
+		if err := jsonform.Unmarshal([]byte(os.Getenv(link.RoutesEnv)), &routes); err != nil || flags.Arg(1) != remote.Verb {
 			return errors.New("this command is for the controller's runs of init and apply")
 		}
 		return routes.Relay(ctx, flags.Arg(0), os.Stdin, os.Stdout)

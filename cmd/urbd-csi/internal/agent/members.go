@@ -14,6 +14,7 @@ import (
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/proc/program"
 	"github.com/urbd/urbd/internal/provision/confedit"
+	"github.com/urbd/urbd/internal/remote"
 	witnesslink "github.com/urbd/urbd/internal/witness/link"
 )
 
@@ -204,7 +205,7 @@ func (a *Agent) Plan(ctx context.Context, id string, stream io.ReadWriter) {
 		return
 	}
 	// The end of the stream ends it between two steps.
-	node := exec.Command("urbdadm", "init-node", "--only", id+":"+volume.DiskOf(id))
+	node := exec.Command("urbdadm", remote.Verb, "--only", id+":"+volume.DiskOf(id))
 	node.Stdout, node.Stderr, node.WaitDelay = stream, os.Stderr, time.Second
 	in, err := node.StdinPipe()
 	if err == nil {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
 	"github.com/urbd/urbd/internal/jsonform"
+	"github.com/urbd/urbd/internal/release"
 )
 
 // A Target is the agent of a node.
@@ -40,13 +41,14 @@ func NewClient(tlsDir string) *Client {
 	return &Client{http.Client{Transport: &http.Transport{DialTLSContext: dial, MaxIdleConnsPerHost: 8, IdleConnTimeout: 30 * time.Second}}}
 }
 
-// send returns the body of a good answer.
-func (c *Client) send(ctx context.Context, to Target, method, path string, body []byte, upgrade string) (io.ReadCloser, error) {
+// send returns a good answer.
+func (c *Client) send(ctx context.Context, to Target, method, path string, body []byte, upgrade string) (*http.Response, error) {
 	q, err := http.NewRequestWithContext(ctx, method, "https://"+to.Address.String()+"/v1/"+path, bytes.NewReader(body))
 	if err != nil {
 		return nil, err
 	}
 	q.Header.Set(nodeHeader, to.Node)
+	tellLevel(q.Header)
 	if upgrade != "" {
 		q.Header.Set("Connection", "Upgrade")
 		q.Header.Set("Upgrade", upgrade)
@@ -62,26 +64,30 @@ func (c *Client) send(ctx context.Context, to Target, method, path string, body 
 		text, _ := io.ReadAll(io.LimitReader(r.Body, bodyLimit)) // A part of the reason is better than none.
 		return nil, errors.New(strings.TrimSpace(string(text)))
 	}
-	return r.Body, nil
+	if err := release.Accept("its agent", levelOf(r.Header)); err != nil {
+		return nil, errors.Join(err, r.Body.Close())
+	}
+	return r, nil
 }
 
-func (c *Client) get(ctx context.Context, from Target, path string, into any) error {
-	body, err := c.send(ctx, from, http.MethodGet, path, nil, "")
+// get also returns the level of the agent.
+func (c *Client) get(ctx context.Context, from Target, path string, into any) (release.Level, error) {
+	r, err := c.send(ctx, from, http.MethodGet, path, nil, "")
 	if err != nil {
-		return err
+		return 0, err
 	}
-	defer body.Close()
-	text, err := io.ReadAll(io.LimitReader(body, bodyLimit))
+	defer r.Body.Close()
+	text, err := io.ReadAll(io.LimitReader(r.Body, bodyLimit))
 	if err != nil {
-		return err
+		return 0, err
 	}
-	return jsonform.Unmarshal(text, into)
+	return levelOf(r.Header), jsonform.Unmarshal(text, into)
 }
 
 // Report asks an agent what its node has. A record that is impossible counts as lost.
-func (c *Client) Report(ctx context.Context, from Target) (*volume.Report, error) {
-	r := &volume.Report{}
-	if err := c.get(ctx, from, "report", r); err != nil {
+func (c *Client) Report(ctx context.Context, from Target) (r *volume.Report, err error) {
+	r = &volume.Report{}
+	if r.Level, err = c.get(ctx, from, "report", r); err != nil {
 		return nil, err
 	}
 	for id, has := range r.Copies {
@@ -96,7 +102,7 @@ func (c *Client) Report(ctx context.Context, from Target) (*volume.Report, error
 
 // Health returns what "urbdadm health" says of a volume on a node.
 func (c *Client) Health(ctx context.Context, from Target, id string) (text string, err error) {
-	err = c.get(ctx, from, "health/"+id, &text)
+	_, err = c.get(ctx, from, "health/"+id, &text)
 	return text, err
 }
 
@@ -106,11 +112,11 @@ func (c *Client) Do(ctx context.Context, to Target, verb Verb, v *volume.Volume)
 	if err != nil {
 		return err
 	}
-	body, err := c.send(ctx, to, http.MethodPost, "do/"+string(verb), text, "")
+	r, err := c.send(ctx, to, http.MethodPost, "do/"+string(verb), text, "")
 	if err != nil {
 		return fmt.Errorf("%s: %w", to.Node, err)
 	}
-	return body.Close()
+	return r.Body.Close()
 }
 
 // RoutesEnv is the variable in which the relay finds its Routes, as JSON.
@@ -129,12 +135,12 @@ func (r *Routes) Relay(ctx context.Context, host string, in io.Reader, out io.Wr
 	if !isKnown {
 		return errors.New("its agent does not answer, or it is no member any more")
 	}
-	body, err := NewClient(r.TLSDir).send(ctx, to, http.MethodPost, "plan/"+r.ID, nil, planStream)
+	answer, err := NewClient(r.TLSDir).send(ctx, to, http.MethodPost, "plan/"+r.ID, nil, planStream)
 	if err != nil {
 		return err
 	}
-	defer body.Close()
-	stream, isStream := body.(io.ReadWriter)
+	defer answer.Body.Close()
+	stream, isStream := answer.Body.(io.ReadWriter)
 	if !isStream {
 		return errors.New("its agent has not opened a stream")
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
 	"github.com/urbd/urbd/internal/jsonform"
+	"github.com/urbd/urbd/internal/release"
 )
 
 // A Verb is what an agent is asked to do with a volume. Each may be repeated.
@@ -64,8 +65,11 @@ func handler(node string, a Agent) http.Handler {
 	mux := http.NewServeMux()
 	route := func(pattern string, answer func(http.ResponseWriter, *http.Request) (any, error)) {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
+			tellLevel(w.Header())
 			if id := r.PathValue("id"); r.Header.Get(nodeHeader) != node || id != "" && !volume.IsID(id) {
 				http.Error(w, "this is the agent of "+node+", and the request is for another node or for no volume", http.StatusBadRequest)
+			} else if err := release.Accept("the controller", levelOf(r.Header)); err != nil {
+				http.Error(w, err.Error(), http.StatusBadRequest)
 			} else if reply, err := answer(w, r); err != nil {
 				http.Error(w, err.Error(), http.StatusConflict)
 			} else if reply != nil {
@@ -93,7 +97,8 @@ func handler(node string, a Agent) http.Handler {
 			return nil, err
 		}
 		defer conn.Close()
-		if _, err := fmt.Fprintf(conn, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: %s\r\n\r\n", planStream); err == nil {
+		const switching = "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: %s\r\n%s: %d\r\n\r\n"
+		if _, err := fmt.Fprintf(conn, switching, planStream, levelHeader, release.Current); err == nil {
 			a.Plan(r.Context(), r.PathValue("id"), conn)
 		}
 		return nil, nil
