@@ -67,7 +67,8 @@ func killDaemonForLong(m *Machine) {
 
 // upgrade does what the package does.
 func upgrade(m *Machine) {
-	m.Sh("systemctl daemon-reload; systemctl reload urbd; systemctl try-restart 'urbd-promoter@*'; urbdadm adjust " + Database)
+	m.TakeOver()
+	m.Sh("urbdadm adjust " + Database)
 }
 
 func (m *Machine) hangDisk(hangs bool) {
