@@ -27,7 +27,7 @@ func (c *change) spreadBackup(layout reshape.Layout) error {
 		}
 		j.Hosts = append(j.Hosts, p.session.Host)
 		if m.Disk == "" {
-			j.Witnesses = append(j.Witnesses, p.session.Host)
+			j.Diskless = append(j.Diskless, p.session.Host)
 		}
 		if c.targets[m.Name].wanted != nil {
 			staying = append(staying, p.session.Host)

@@ -7,5 +7,5 @@
 // the backup, and how old it is, and turn.go decides from that whose turn it is. A wrong turn costs only time, because the
 // folder takes one sender at a time, and no state of an earlier generation than its newest.
 //
-// A node without a disk is a witness. It never sends, and asks its peers if it cannot see the folder itself.
+// A diskless node never sends, and asks its peers if it cannot see the folder itself.
 package repeater

@@ -51,7 +51,7 @@ func (j *Job) awaitFirst(s *farcopy.Schedule) (string, error) {
 func beginningOf(nodes []*node, schedule *farcopy.Schedule) (b beginning) {
 	senders, unaware := 0, 0
 	for _, n := range nodes {
-		if !n.isWitness {
+		if !n.isDiskless {
 			senders++
 		}
 		if n.Report == nil {
@@ -63,7 +63,7 @@ func beginningOf(nodes []*node, schedule *farcopy.Schedule) (b beginning) {
 			unaware++
 		}
 		switch {
-		case n.isWitness:
+		case n.isDiskless:
 		case s.Error != "" && !s.IsSending:
 			b.obstacles = append(b.obstacles, fmt.Sprintf("\n%s: %s", n.Host, s.Error))
 		case hasState && s.Error == "":

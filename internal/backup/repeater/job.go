@@ -13,13 +13,13 @@ import (
 
 // A Job is one run of the command.
 type Job struct {
-	Resource  string
-	Hosts     []string     // The nodes that take part, as ssh knows them.
-	Witnesses []string     // Those of them that have no disk.
-	Keep      *backup.Keep // The rule that the schedule's options give, or nil.
-	Anew      bool         // A folder that has vanished may be begun again.
-	Yes       bool         // The plan needs no confirmation.
-	DryRun    bool         // The plan is only shown.
+	Resource string
+	Hosts    []string     // The nodes that take part, as ssh knows them.
+	Diskless []string     // Those of them that have no disk.
+	Keep     *backup.Keep // The rule that the schedule's options give, or nil.
+	Anew     bool         // A folder that has vanished may be begun again.
+	Yes      bool         // The plan needs no confirmation.
+	DryRun   bool         // The plan is only shown.
 
 	In       io.Reader
 	Out, Err io.Writer
@@ -31,7 +31,7 @@ type Job struct {
 type node struct {
 	*remote.Session
 	reply
-	isWitness bool
+	isDiskless bool
 }
 
 func (j *Job) ask(n *node, q request) error {
@@ -42,7 +42,7 @@ func (j *Job) ask(n *node, q request) error {
 
 // senders returns the nodes with disks.
 func (j *Job) senders() []*node {
-	return slices.DeleteFunc(slices.Clone(j.nodes), func(n *node) bool { return n.isWitness })
+	return slices.DeleteFunc(slices.Clone(j.nodes), func(n *node) bool { return n.isDiskless })
 }
 
 // reach starts the agent of a host, and asks for its schedule.
@@ -51,7 +51,7 @@ func (j *Job) reach(host string) error {
 	if err != nil {
 		return err
 	}
-	n := &node{Session: session, isWitness: slices.Contains(j.Witnesses, host)}
+	n := &node{Session: session, isDiskless: slices.Contains(j.Diskless, host)}
 	j.nodes = append(j.nodes, n)
 	return j.ask(n, request{Step: stepLook})
 }
@@ -115,7 +115,7 @@ func (j *Job) showPlan(want *farcopy.Schedule, rule string) {
 			fmt.Fprintf(j.Out, "  End the backup %s.\n", describe(n.Schedule))
 		}
 		fmt.Fprintf(j.Out, "  Write %s, and enable and start %s.\n", farcopy.Path(j.Resource), farcopy.Unit(j.Resource))
-		if n.isWitness {
+		if n.isDiskless {
 			fmt.Fprintln(j.Out, "  It has no disk, and only watches that the backups happen.")
 		}
 	}
@@ -149,7 +149,7 @@ func (j *Job) install(want *farcopy.Schedule) error {
 		}
 	}
 	for _, n := range j.nodes {
-		if n.isWitness {
+		if n.isDiskless {
 			if err := j.ask(n, request{Step: stepInstall, Schedule: &watched, IsCarried: true}); err != nil {
 				return j.unfinished(err)
 			}

@@ -49,7 +49,7 @@ type runner struct {
 	watch    watch
 
 	isLooking  chan struct{} // It has an element while a look is under way, which may hang in a file system.
-	asksPeers  bool          // This witness has last learned of the backup from a peer.
+	asksPeers  bool          // This diskless node has last learned of the backup from a peer.
 	seen       sight         // What the last look has shown that has reached the folder.
 	looked     time.Time     // When the last look began, or that of the peer who has told of it.
 	lookErr    error
@@ -160,8 +160,8 @@ func (r *runner) step(ctx context.Context) time.Duration {
 // look sets seen and lookErr. It looks again after a backup of this node, so nothing counts but what the folder shows.
 func (r *runner) look(ctx context.Context, resource *control.Resource) {
 	before := r.seen
-	if isWitness(resource) {
-		r.lookErr = r.witness(ctx, resource)
+	if isDiskless(resource) {
+		r.lookErr = r.lookWithoutDisk(ctx, resource)
 	} else {
 		r.lookErr = r.lookAtFolder(ctx, resource)
 	}

@@ -21,7 +21,7 @@ import (
 	"github.com/urbd/urbd/internal/view"
 )
 
-// stage has the units of a Primary alpha, a Secondary beta and a witness gamma, and their folder, in a bubble of synctest.
+// stage has the units of a Primary alpha, a Secondary beta and a diskless gamma, and their folder, in a bubble of synctest.
 type stage struct {
 	t                  *testing.T
 	schedule           farcopy.Schedule
@@ -321,7 +321,7 @@ func TestSenderIsReplaced(t *testing.T) {
 	}
 }
 
-func TestWitnessWithoutAKeyMissesTheBackup(t *testing.T) {
+func TestDisklessNodeWithoutAKeyMissesTheBackup(t *testing.T) {
 	onStage(t, time.Minute, func(s *stage) {
 		s.gamma.lacksKey, s.gamma.clockError = true, -day
 		s.start()

@@ -30,7 +30,7 @@ func (j *Job) Spread(staying []string) error {
 		if hasSchedule(n) || !slices.Contains(staying, n.Host) {
 			continue
 		}
-		if hasOwnFolders && !n.isWitness && j.ask(n, request{Step: stepInstall, Schedule: s}) == nil {
+		if hasOwnFolders && !n.isDiskless && j.ask(n, request{Step: stepInstall, Schedule: s}) == nil {
 			fmt.Fprintf(j.Out, "%s has got the repeated backup, and begins a folder %s of its own, as the other nodes have.\n", n.Host, s.Folder)
 			continue
 		}
@@ -39,7 +39,7 @@ func (j *Job) Spread(staying []string) error {
 			return fmt.Errorf("the repeated backup cannot be carried along: %w", err)
 		}
 		fmt.Fprintf(j.Out, "%s has got the repeated backup.\n", n.Host)
-		if n.isWitness {
+		if n.isDiskless {
 			continue
 		}
 		if err := j.ask(n, request{Step: stepCheck, Schedule: s}); err != nil {

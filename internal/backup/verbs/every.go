@@ -36,10 +36,10 @@ func (c command) repeatBackup() int {
 	if err := service.CheckName(t.Res.Name); err != nil {
 		return c.UsageError(err)
 	}
-	var witnesses []string
+	var diskless []string
 	for _, h := range t.Res.Machines() {
 		if !slices.ContainsFunc(h.Volumes, func(v *config.Volume) bool { return !v.Diskless() }) {
-			witnesses = append(witnesses, h.Name)
+			diskless = append(diskless, h.Name)
 		}
 	}
 	isLeftOut := map[string]bool{}
@@ -53,10 +53,10 @@ func (c command) repeatBackup() int {
 		}
 	}
 	j := &repeater.Job{Resource: t.Res.Name, Hosts: slices.DeleteFunc(hosts, func(host string) bool { return isLeftOut[host] }),
-		Witnesses: witnesses, Anew: c.Has("anew"), Yes: c.Has("yes"), DryRun: c.DryRun, In: c.In, Out: c.Out, Err: c.Err}
+		Diskless: diskless, Anew: c.Has("anew"), Yes: c.Has("yes"), DryRun: c.DryRun, In: c.In, Out: c.Out, Err: c.Err}
 	j.Keep, _ = c.keepOptions() // wantedSchedule has read them.
 	switch {
-	case !slices.ContainsFunc(j.Hosts, func(host string) bool { return want == nil || !slices.Contains(witnesses, host) }):
+	case !slices.ContainsFunc(j.Hosts, func(host string) bool { return want == nil || !slices.Contains(diskless, host) }):
 		return c.UsageError(errors.New("--without names all nodes with disks: leave it out for those that are up"))
 	case want == nil:
 		return c.Report(j.Remove())

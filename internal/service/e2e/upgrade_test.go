@@ -107,7 +107,7 @@ func (s upgradeSite) awaitWell() {
 // runCommands uses each feature of the agents from one machine, while the others have different releases.
 func (s upgradeSite) runCommands(m *servicelab.Machine) {
 	s.t.Helper()
-	m.Sh("urbdadm apply db; urbdadm apply pair")
+	m.Sh("urbdadm apply db --yes; urbdadm apply pair --yes")
 	expect(s.t, m.Sh(setUpService), "stays on alpha")
 	expect(s.t, m.Sh(setUpSchedule), "is set up")
 }

@@ -16,12 +16,12 @@ import (
 // This file is how a node without a disk learns of the backup. It often has no key for the folder's host, and it does not
 // have a folder that lies on the other nodes.
 
-func isWitness(r *control.Resource) bool {
+func isDiskless(r *control.Resource) bool {
 	return r != nil && !slices.ContainsFunc(r.Devices, func(d control.Device) bool { return !d.Info.IntentionalDiskless })
 }
 
-// witness begins with the way that has worked last, because a host may ban a node whose logins keep failing.
-func (r *runner) witness(ctx context.Context, resource *control.Resource) error {
+// lookWithoutDisk begins with the way that has worked last, because a host may ban a node whose logins keep failing.
+func (r *runner) lookWithoutDisk(ctx context.Context, resource *control.Resource) error {
 	var folderErr, peersErr error
 	for _, asksPeers := range []bool{r.asksPeers, !r.asksPeers} {
 		var err error
