@@ -7,6 +7,8 @@ import (
 	"github.com/urbd/urbd/internal/backup/unfinished"
 	"github.com/urbd/urbd/internal/jsonform"
 	"github.com/urbd/urbd/internal/scrub"
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/transport/wire"
 )
 
@@ -54,4 +56,24 @@ func (r *resource) onNote(from uint8, note []byte) {
 			r.restores.Take(from, n)
 		}
 	}
+}
+
+// noteForKeepers wakes the keepers of the records that the nodes share, after a change that concerns them.
+func (r *resource) noteForKeepers(t replication.Transition) {
+	switch t.Kind {
+	case replication.StConn:
+		if state.Conn(t.From) == state.Connected || state.Conn(t.To) == state.Connected {
+			r.scrubs.Regreet()
+			r.restores.Regreet()
+		} else if state.Conn(t.From) == state.StandAlone { // A node without a disk has no other change after a restart.
+			r.wakeKeepers()
+		}
+	case replication.StRole, replication.StPeerRole, replication.StDisk, replication.StPeerDisk, replication.StRepl, replication.StSize:
+		r.wakeKeepers()
+	}
+}
+
+func (r *resource) wakeKeepers() {
+	r.scrubs.Wake()
+	r.restores.Wake()
 }

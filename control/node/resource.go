@@ -153,10 +153,14 @@ func (n *Node) newResource(name string) *resource {
 	r.life, r.endLife = context.WithCancel(context.Background())
 	n.cfg.Logbook.ForgetResource(name)
 	r.loadVerifies()
-	r.scrubs = scrub.NewKeeper(scrubbedResource{r}, n.learningTurn, r.log)
+	r.scrubs = scrub.NewKeeper(scrubbedResource{r}, r.home, n.learningTurn, r.log)
 	r.spawn(func() { r.scrubs.Run(r.life) })
 	r.rescued = rescued.NewSaver(r.life, r.home, r.log)
-	r.startRestoreKeeper()
+	r.restores = unfinished.NewKeeper(restoredResource{r}, r.home, r.log)
+	r.spawn(func() {
+		r.restores.Run(r.life)
+		r.restores.Close()
+	})
 	r.spawn(r.reconcileLoop)
 	return r
 }
@@ -275,8 +279,7 @@ func (r *resource) commitChange() control.Result {
 	}
 	r.publish()
 	r.n.publisher.kick()
-	r.scrubs.Wake()
-	r.restores.Wake()
+	r.wakeKeepers()
 	r.tellWitnesses()
 	return control.OK()
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/backup/unfinished"
+	"github.com/urbd/urbd/internal/gossip"
 	"github.com/urbd/urbd/internal/jsonform"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
@@ -36,15 +37,6 @@ func (n *Node) AdmitRestorer(name string, admits bool) control.Result {
 	}
 	r.restores.Admit(admits)
 	return control.OK()
-}
-
-func (r *resource) startRestoreKeeper() {
-	r.restores = unfinished.NewKeeper(restoredResource{r}, r.home, r.log)
-	go r.restores.Run(r.life)
-	r.spawn(func() {
-		<-r.life.Done()
-		r.restores.AwaitEnd()
-	})
 }
 
 // lastRestore returns the record of the resource's last restore. The caller does not hold r.mu.
@@ -79,18 +71,6 @@ func (r *resource) restoreFacts(s *replication.Status) string {
 	return string(text)
 }
 
-// noteForRestores wakes the keeper after a change that concerns it.
-func (r *resource) noteForRestores(t replication.Transition) {
-	switch t.Kind {
-	case replication.StConn:
-		if state.Conn(t.From) == state.Connected || state.Conn(t.To) == state.Connected {
-			r.restores.Regreet()
-		}
-	case replication.StRole, replication.StPeerRole, replication.StDisk, replication.StPeerDisk, replication.StRepl:
-		r.restores.Wake()
-	}
-}
-
 // restoredResource is an unfinished.Resource.
 type restoredResource struct{ r *resource }
 
@@ -101,10 +81,10 @@ func (x restoredResource) Send(ctx context.Context, node uint8, n unfinished.Not
 }
 
 // diskStamps also has the disks that have been detached, because they may come back.
-func (r *resource) diskStamps() unfinished.Stamps {
+func (r *resource) diskStamps() gossip.Stamps {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	stamps := unfinished.Stamps{}
+	stamps := gossip.Stamps{}
 	for _, v := range r.volumes {
 		if v.disk != nil || v.stamp != 0 {
 			stamps[v.number] = v.stamp

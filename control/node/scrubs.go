@@ -60,22 +60,6 @@ func (r *resource) scrubFacts() string {
 	return string(text)
 }
 
-// noteForScrubs wakes the keeper after a change that concerns it.
-func (r *resource) noteForScrubs(t replication.Transition) {
-	switch t.Kind {
-	case replication.StConn:
-		if state.Conn(t.From) == state.Connected || state.Conn(t.To) == state.Connected {
-			r.scrubs.Regreet()
-		} else if state.Conn(t.From) == state.StandAlone { // A node without a disk has no other change after a restart.
-			r.scrubs.Wake()
-		}
-	case replication.StRole, replication.StPeerRole, replication.StDisk, replication.StPeerDisk, replication.StRepl, replication.StSize:
-		r.scrubs.Wake()
-	case replication.StSyncDone:
-		r.rescued.EndResync()
-	}
-}
-
 // saveOverwritten saves the blocks that the resync after a crash is about to change.
 func (r *resource) saveOverwritten(self uint8, vol uint16, changes []engine.Overwritten) {
 	if !r.n.keepsVotes() {

@@ -22,8 +22,10 @@ func (r *resource) onTransitions(list []replication.Transition, lost uint64) {
 		}
 		r.logTransition(t)
 		r.noteForMends(t)
-		r.noteForScrubs(t)
-		r.noteForRestores(t)
+		r.noteForKeepers(t)
+		if t.Kind == replication.StSyncDone {
+			r.rescued.EndResync()
+		}
 		if t.Kind == replication.StConn {
 			r.noteConnection(t)
 		}

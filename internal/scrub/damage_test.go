@@ -30,6 +30,8 @@ func (c *cluster) scrub(o control.ScrubOptions) *control.Scrub {
 	return s
 }
 
+var recordKind = stored.Kind{}
+
 func TestDamagedRecordIsRefusedAndLogged(t *testing.T) {
 	home, finished := kept.NewHome(kept.Roots{kept.VarLib: t.TempDir()}, "r0"), &control.Scrub{ID: 1800000000, State: control.ScrubFinished}
 	path := home.Path(kept.ScrubRecord)
@@ -38,7 +40,7 @@ func TestDamagedRecordIsRefusedAndLogged(t *testing.T) {
 	}
 	storedtest.Damage(t, path, func() (fileRecord, error) {
 		var log bytes.Buffer
-		record := (&store{log: zerolog.New(&log), read: recordKind.ReadBytes}).load(home)
+		record := loadRecord(func(into any) error { return recordKind.Read(path, into) }, home, zerolog.New(&log))
 		if record.Scrubs == (control.Scrubs{}) && strings.Contains(log.String(), `"weight":"finding"`) {
 			return record, &stored.Error{Why: errors.New(log.String())}
 		}

@@ -5,7 +5,7 @@
 // then sees an active scrub, and runs a job for it.
 //
 //	command ──► Keeper ◄──notes──► the keepers of the peers
-//	              ├─ store   the file in /var/lib/urbd, read and written by a goroutine for which nobody waits
+//	              ├─ gossip.Keeper, which greets the peers, and reads and writes the file in /var/lib/urbd
 //	              ├─ job ──► pacer ──► mend.Volume
 //	              └─ learner, for each disk with checksums ──► spans, here or on the Primary ──► pacer ──► mend.Volume
 //

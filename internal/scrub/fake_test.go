@@ -83,10 +83,10 @@ func (c *cluster) change(do func()) {
 }
 
 func (c *cluster) boot(i uint8) {
-	k := NewKeeper(member{c, i}, NewTurn(), zerolog.Nop())
+	k := NewKeeper(member{c, i}, c.homes[i], NewTurn(), zerolog.Nop())
 	k.many = 10
 	if c.readFile != nil {
-		k.store.read = c.readFile
+		k.ReadBytes = c.readFile
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup

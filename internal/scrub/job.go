@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/gossip"
 	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/internal/scrub/mend"
@@ -242,7 +243,7 @@ func (j *job) noteCount(ctx context.Context) {
 	if j.appended == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), closePatience)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), gossip.ClosePatience)
 	defer cancel()
 	file, count, home := j.file, j.appended, j.view.Home
 	note := func(dir string) error { return file.In(dir).NoteCount(count) }

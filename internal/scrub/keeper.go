@@ -11,6 +11,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/gossip"
 	"github.com/urbd/urbd/internal/kept"
 )
 
@@ -21,11 +22,10 @@ const storeEvery = 10 * time.Second
 
 // Keeper keeps the record of a resource's scrubs, and runs those for which this node is responsible.
 type Keeper struct {
-	res   Resource
-	log   zerolog.Logger
-	due   chan struct{} // It wakes Run.
-	store store
-	many  uint64 // It is manyBlocks, except in tests.
+	*gossip.Keeper[Note, control.Scrubs]
+	res  Resource
+	log  zerolog.Logger
+	many uint64 // It is manyBlocks, except in tests.
 
 	mends    mends
 	learning learning
@@ -41,34 +41,20 @@ type Keeper struct {
 	mu       sync.Mutex // It is held only for moments, because an engine's thread takes it.
 	view     View
 	known    control.Scrubs
-	stamps   map[uint32]uint64         // The disks that known belongs to.
-	shelved  fileRecord                // A record that counts again when one of its disks is attached.
-	isLoaded bool                      // The file has been read.
-	peers    map[uint8]*control.Scrubs // What each peer that we have greeted is known to have.
-	early    map[uint8]*control.Scrub  // The complete scrub that a peer has told, while it is ahead of the latest one.
+	stamps   gossip.Stamps            // The disks that known belongs to.
+	shelved  fileRecord               // A record that counts again when one of its disks is attached.
+	isLoaded bool                     // The file has been read.
+	early    map[uint8]*control.Scrub // The complete scrub that a peer has told, while it is ahead of the latest one.
 }
 
 // NewKeeper returns a keeper that does nothing until Run is called.
-func NewKeeper(res Resource, turn Turn, log zerolog.Logger) *Keeper {
-	return &Keeper{res: res, log: log, due: make(chan struct{}, 1), store: store{log: log, read: recordKind.ReadBytes}, many: manyBlocks, mends: newMends(),
+func NewKeeper(res Resource, home *kept.Home, turn Turn, log zerolog.Logger) *Keeper {
+	k := &Keeper{res: res, log: log, many: manyBlocks, mends: newMends(),
 		learning: learning{turn: turn, pacer: &pacer{latencies: res.Latencies}, learners: map[uint32]*learner{}, spans: map[peerDisk]*askedSpan{}},
-		pieces:   make(chan Piece, mostPieces), stamps: map[uint32]uint64{}, peers: map[uint8]*control.Scrubs{}, early: map[uint8]*control.Scrub{}}
-}
-
-// Wake says that a role, a disk or the configuration has changed.
-func (k *Keeper) Wake() {
-	select {
-	case k.due <- struct{}{}:
-	default:
-	}
-}
-
-// Regreet says that a connection has come or gone, so that notes may have been lost.
-func (k *Keeper) Regreet() {
-	k.mu.Lock()
-	clear(k.peers)
-	k.mu.Unlock()
-	k.Wake()
+		pieces:   make(chan Piece, mostPieces), stamps: gossip.Stamps{}, early: map[uint8]*control.Scrub{}}
+	k.Keeper = gossip.New[Note, control.Scrubs](gossip.Record[Note]{Name: "the record of the scrubs", Home: home, Row: kept.ScrubRecord,
+		Log: log, Lock: &k.mu, Send: res.Send, Step: k.step, Load: func(read func(any) error) { k.shelve(loadRecord(read, home, log)) }})
+	return k
 }
 
 // Take takes a peer's note. It does not block.
@@ -89,10 +75,7 @@ func (k *Keeper) Take(from uint8, n Note) {
 		k.early[from] = theirs.Complete
 	}
 	merge(&k.known, withoutStrayComplete(theirs))
-	if has := k.peers[from]; has != nil {
-		if n.IsHello {
-			*has = control.Scrubs{}
-		}
+	if has := k.Heard(from, n.IsHello); has != nil {
 		merge(has, n.Scrubs)
 	}
 	k.mu.Unlock()
@@ -132,37 +115,31 @@ func (k *Keeper) shown(view *View) control.Scrubs {
 
 // Run does the keeper's work until ctx ends. It begins with the first Wake.
 func (k *Keeper) Run(ctx context.Context) {
-	var load sync.Once
-	for {
-		select {
-		case <-ctx.Done():
-			k.endJob()
-			k.learning.tasks.Wait()
-			k.storeRecord(true)
-			k.store.close()
-			return
-		case <-k.due:
-		}
-		view := k.res.View()
-		if view.Home.Stores() {
-			load.Do(func() { go k.load(view.Home) })
-		}
-		k.followData(view)
-		k.steer(ctx, &view)
-		k.steerLearning(ctx, &view)
-		k.tell(ctx, &view)
-		k.storeRecord(false)
-	}
+	k.Keeper.Run(ctx)
+	k.endJob()
+	k.learning.tasks.Wait()
+	k.storeRecord(true)
+	k.Close()
 }
 
-func (k *Keeper) load(home *kept.Home) {
-	record := k.store.load(home)
+func (k *Keeper) step(ctx context.Context) {
+	view := k.res.View()
+	k.followData(view)
+	k.steer(ctx, &view)
+	k.steerLearning(ctx, &view)
+	for able := view.Able; able != 0; able &= able - 1 {
+		k.Tell(ctx, first(able), func(has *control.Scrubs, isHello bool) []Note { return k.notesFor(has, isHello, view.Self) })
+	}
+	k.storeRecord(false)
+}
+
+// shelve keeps what the file has until one of its disks is attached.
+func (k *Keeper) shelve(record fileRecord) {
 	k.mu.Lock()
+	defer k.mu.Unlock()
 	k.shelved, k.isLoaded = fileRecord{Stamps: record.Stamps}, true
 	merge(&k.shelved.Scrubs, record.Scrubs)
 	k.learning.stored = record.Latest
-	k.mu.Unlock()
-	k.Wake()
 }
 
 // followData applies rule 5. A node without a disk must not bring its record to new data of the same name.
@@ -174,11 +151,11 @@ func (k *Keeper) followData(view View) {
 	if len(stamps) == 0 && view.Connected == 0 {
 		if k.known.Since != 0 {
 			k.shelved = fileRecord{Stamps: k.stamps, Scrubs: k.known}
-			k.known, k.stamps = control.Scrubs{}, map[uint32]uint64{}
+			k.known, k.stamps = control.Scrubs{}, gossip.Stamps{}
 		}
 		return
 	}
-	if k.shelved.isOf(stamps) {
+	if k.shelved.Stamps.Overlap(stamps) {
 		merge(&k.known, k.shelved.Scrubs)
 		maps.Copy(k.stamps, k.shelved.Stamps)
 		k.shelved = fileRecord{}
@@ -192,9 +169,9 @@ func (k *Keeper) followData(view View) {
 // storeRecord writes the record if it has changed. Mere progress waits for storeEvery, unless isLast.
 func (k *Keeper) storeRecord(isLast bool) {
 	k.mu.Lock()
-	record := fileRecord{Stamps: maps.Clone(k.stamps), Scrubs: k.known}
+	record := fileRecord{Version: recordVersion, Stamps: maps.Clone(k.stamps), Scrubs: k.known}
 	// A file that has not been held against our disks yet must stay.
-	mayStore := k.isLoaded && record.Since != 0 && !k.shelved.isOf(k.stamps) && (len(k.stamps) > 0 || len(k.shelved.Stamps) == 0 || record.Latest != nil)
+	mayStore := k.isLoaded && record.Since != 0 && !k.shelved.Stamps.Overlap(k.stamps) && (len(k.stamps) > 0 || len(k.shelved.Stamps) == 0 || record.Latest != nil)
 	k.mu.Unlock()
 	old := k.storedAs
 	isSame := maps.Equal(old.Stamps, record.Stamps) && old.Since == record.Since && old.Complete == record.Complete && old.Errand == record.Errand
@@ -203,31 +180,14 @@ func (k *Keeper) storeRecord(isLast bool) {
 		return
 	}
 	k.storedAt, k.storedAs = time.Now(), record
-	k.store.put(record)
+	k.Store(record, record.Latest != nil)
 }
 
-// tell sends each peer what it lacks.
-func (k *Keeper) tell(ctx context.Context, view *View) {
-	for able := view.Able; able != 0; able &= able - 1 {
-		for _, n := range k.notesFor(first(able), view.Self) {
-			if err := k.res.Send(ctx, first(able), n); err != nil {
-				k.log.Debug().Err(err).Msg("a peer was not told of the scrubs") // Its next connection begins with a greeting.
-			}
-		}
-	}
-}
-
-func (k *Keeper) notesFor(peer, self uint8) (notes []Note) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	has, isGreeted := k.peers[peer]
-	if !isGreeted {
-		has = &control.Scrubs{}
-		k.peers[peer] = has
-	}
-	if since := k.known.Since; !isGreeted || since != 0 && (has.Since == 0 || since < has.Since) {
+// notesFor returns what a peer lacks. The caller holds k.mu.
+func (k *Keeper) notesFor(has *control.Scrubs, isHello bool, self uint8) (notes []Note) {
+	if since := k.known.Since; isHello || since != 0 && (has.Since == 0 || since < has.Since) {
 		has.Since = since
-		notes = append(notes, Note{Since: since, IsHello: !isGreeted})
+		notes = append(notes, Note{Since: since, IsHello: isHello})
 	}
 	for slot := range slots {
 		ours, theirs := *slot.in(&k.known), slot.in(has)

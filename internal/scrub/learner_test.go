@@ -191,3 +191,10 @@ func TestAnEarlierScrubReplacesNothing(t *testing.T) {
 		}
 	}
 }
+
+func TestASpanTravelsAsIn05(t *testing.T) {
+	const want = `{"lesson":{"volume":1,"offset":67108864,"end":"given"}}`
+	if got := string(encode(Note{Span: &Span{Volume: 1, Offset: spanBytes, End: spanIsCompared}})); got != want {
+		t.Errorf("the note is %s, want %s", got, want)
+	}
+}

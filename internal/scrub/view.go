@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/gossip"
 	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/internal/scrub/mend"
@@ -140,8 +141,8 @@ func (v *View) measure(p control.ScrubPlace) (before, all uint64) {
 }
 
 // stamps returns the stamps of our disks, by volume.
-func (v *View) stamps() map[uint32]uint64 {
-	all := map[uint32]uint64{}
+func (v *View) stamps() gossip.Stamps {
+	all := gossip.Stamps{}
 	for _, vol := range v.Volumes {
 		if vol.Stamp != 0 {
 			all[vol.Number] = vol.Stamp

@@ -7,13 +7,14 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/internal/atomicfile"
+	"github.com/urbd/urbd/internal/gossip"
 	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/stored"
 )
 
 // A record is the content of a resource's file.
 type record struct {
-	Stamps  Stamps          `json:"stamps"`
+	Stamps  gossip.Stamps   `json:"stamps"`
 	Restore control.Restore `json:"restore"`
 }
 

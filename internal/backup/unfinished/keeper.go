@@ -14,6 +14,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/gossip"
 	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/stored"
 )
@@ -28,7 +29,7 @@ type Resource interface {
 type View struct {
 	Name      string
 	IsPrimary bool
-	Stamps    Stamps
+	Stamps    gossip.Stamps
 	Peers     []Peer // Those that are connected.
 }
 
@@ -38,18 +39,6 @@ type Peer struct {
 	Name string
 	// Vouches says that this node cannot go on with older data than the peer has.
 	Vouches bool
-}
-
-// Stamps name the meta data of this node's disks, by volume.
-type Stamps map[uint32]uint64
-
-func (s Stamps) overlap(other Stamps) bool {
-	for volume, stamp := range s {
-		if theirs, has := other[volume]; has && theirs == stamp {
-			return true
-		}
-	}
-	return false
 }
 
 // Note is what a keeper tells a peer.
@@ -70,47 +59,38 @@ const (
 
 // Keeper keeps the record of one resource on one node, and tells it to the peers.
 type Keeper struct {
-	res      Resource
-	home     *kept.Home
-	log      zerolog.Logger
-	due      chan struct{} // It wakes Run.
-	loaded   chan struct{} // It is closed when the file has been read.
-	loadedBy time.Time     // No question waits for longer.
-	ended    chan struct{} // It is closed when Run has returned.
+	*gossip.Keeper[Note, *Note] // A peer has the last note that it was sent.
+	res                         Resource
+	stores                      bool
+	log                         zerolog.Logger
+	loadedBy                    time.Time // No question waits for longer.
 
-	file record // What the file has. It belongs to Run.
+	file record // What the file has. It belongs to load, and then to step.
 
 	mu          sync.Mutex // It is held only for moments, because an engine's thread takes it.
 	known       control.Restore
-	stamps      Stamps  // The disks to which known belongs.
-	shelved     *record // It counts when one of its disks is attached.
-	storedTurn  int64   // That of the last version which Run has tried to store.
+	stamps      gossip.Stamps // The disks to which known belongs.
+	shelved     *record       // It counts when one of its disks is attached.
+	storedTurn  int64         // That of the last version which Run has tried to store.
 	storeError  error
-	told, sent  map[uint8]Note // The last note from and to each peer, in the present connection.
+	told        map[uint8]Note // The last note from each peer, in the present connection.
 	admitsUntil time.Time
 }
 
 // NewKeeper returns a keeper that does nothing until Run is called.
 func NewKeeper(res Resource, home *kept.Home, log zerolog.Logger) *Keeper {
-	return &Keeper{res: res, home: home, log: log, due: make(chan struct{}, 1), loaded: make(chan struct{}), ended: make(chan struct{}),
-		loadedBy: time.Now().Add(loadPatience), told: map[uint8]Note{}, sent: map[uint8]Note{}}
-}
-
-// Wake says that a role, a disk or the configuration has changed.
-func (k *Keeper) Wake() {
-	select {
-	case k.due <- struct{}{}:
-	default:
-	}
+	k := &Keeper{res: res, stores: home.Stores(), log: log, loadedBy: time.Now().Add(loadPatience), told: map[uint8]Note{}}
+	k.Keeper = gossip.New[Note, *Note](gossip.Record[Note]{Name: "the record of a restore", Home: home, Row: kept.Restore,
+		Log: log, Lock: &k.mu, Send: res.Send, Load: k.load, Step: k.step})
+	return k
 }
 
 // Regreet says that a connection has come or gone, so that notes may have been lost.
 func (k *Keeper) Regreet() {
 	k.mu.Lock()
 	clear(k.told)
-	clear(k.sent)
 	k.mu.Unlock()
-	k.Wake()
+	k.Keeper.Regreet()
 }
 
 // Take takes a peer's note. It does not block.
@@ -118,9 +98,7 @@ func (k *Keeper) Take(from uint8, n Note) {
 	n.Restore.Doubt = ""
 	k.mu.Lock()
 	k.told[from] = n
-	if _, isGreeted := k.sent[from]; isGreeted && n.IsHello {
-		k.sent[from] = Note{Heard: doubtTurn} // No note is equal to this one, so the next is sent.
-	}
+	k.Heard(from, n.IsHello)
 	if n.Restore.IsUnfinished() {
 		k.known = newer(k.known, n.Restore)
 	}
@@ -138,9 +116,9 @@ func newer(a, b control.Restore) control.Restore {
 
 // Current returns the record of the data on these disks. A file system that hangs stops no volume, so after loadPatience
 // the answer does without the file.
-func (k *Keeper) Current(stamps Stamps) control.Restore {
+func (k *Keeper) Current(stamps gossip.Stamps) control.Restore {
 	select {
-	case <-k.loaded:
+	case <-k.Loaded():
 	case <-time.After(time.Until(k.loadedBy)):
 	}
 	k.mu.Lock()
@@ -150,7 +128,7 @@ func (k *Keeper) Current(stamps Stamps) control.Restore {
 }
 
 // unshelve has the file count if it is of these disks. A file that cannot be used may be of any disk.
-func (k *Keeper) unshelve(stamps Stamps) {
+func (k *Keeper) unshelve(stamps gossip.Stamps) {
 	switch s := k.shelved; {
 	case s == nil:
 		return
@@ -158,7 +136,7 @@ func (k *Keeper) unshelve(stamps Stamps) {
 		if k.known.Turn == 0 {
 			k.known = s.Restore
 		}
-	case s.Stamps.overlap(stamps):
+	case s.Stamps.Overlap(stamps):
 		k.known = newer(k.known, s.Restore)
 	default:
 		return
@@ -218,34 +196,8 @@ func (k *Keeper) IsAdmitting() bool {
 	return time.Now().Before(k.admitsUntil)
 }
 
-// Run does the keeper's work until ctx ends. It waits for the file system, so nobody may wait for it but AwaitEnd.
-func (k *Keeper) Run(ctx context.Context) {
-	defer close(k.ended)
-	k.load()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-k.due:
-			k.step(ctx)
-		}
-	}
-}
-
-// AwaitEnd waits a moment for the last write, so that the next keeper of the resource finds it.
-func (k *Keeper) AwaitEnd() {
-	select {
-	case <-k.ended:
-	case <-time.After(time.Second):
-	}
-}
-
-func (k *Keeper) load() {
-	defer close(k.loaded)
-	if !k.home.Stores() {
-		return
-	}
-	err := k.home.Use(kept.Restore, func(path string) error { return recordFile.Read(path, &k.file) })
+func (k *Keeper) load(read func(into any) error) {
+	err := read(&k.file)
 	if stored.IsRefused(err) {
 		k.file = record{Restore: control.Restore{Turn: doubtTurn, Doubt: fmt.Sprintf("it is not known whether a restore is unfinished, because %.400v", err)}}
 	} else if err != nil { // There is no file, or no folder in which one could have been stored.
@@ -261,25 +213,25 @@ func (k *Keeper) load() {
 
 // step takes what the peers have told, stores it, and only then answers.
 func (k *Keeper) step(ctx context.Context) {
+	select {
+	case <-k.Loaded():
+	default:
+		return // Another step follows when the file has been read.
+	}
 	k.mu.Lock()
 	told := maps.Clone(k.told) // The view must not be older than a note that it lets in.
 	k.mu.Unlock()
 	view := k.res.View()
 	known := k.merge(view, told)
-	err := k.store(view, known)
+	err := k.store(ctx, view, known)
+	if ctx.Err() != nil {
+		return
+	}
 	k.mu.Lock()
-	isNews := err != nil && k.storeError == nil
 	k.storedTurn, k.storeError = known.Turn, err
 	k.mu.Unlock()
-	if isNews {
-		k.log.Warn().Err(err).Msg("the record of a restore could not be stored, so after a reboot this node knows only what its peers tell")
-	}
 	for _, p := range view.Peers {
-		if n, isDue := k.noteFor(p.Node, Note{Restore: known, Heard: told[p.Node].Restore.Turn}); isDue {
-			if err := k.res.Send(ctx, p.Node, n); err != nil {
-				k.log.Debug().Err(err).Msg("a peer was not told of the restore") // Its next connection begins with a greeting.
-			}
-		}
+		k.Tell(ctx, p.Node, Note{Restore: known, Heard: told[p.Node].Restore.Turn}.unlessSent)
 	}
 }
 
@@ -288,7 +240,7 @@ func (k *Keeper) merge(view View, told map[uint8]Note) control.Restore {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.unshelve(view.Stamps)
-	if len(view.Peers) == 0 && !view.IsPrimary && !k.stamps.overlap(view.Stamps) {
+	if len(view.Peers) == 0 && !view.IsPrimary && !k.stamps.Overlap(view.Stamps) {
 		if len(k.stamps) > 0 && k.known.Turn != 0 {
 			k.shelved = &record{k.stamps, k.known}
 		}
@@ -303,28 +255,32 @@ func (k *Keeper) merge(view View, told map[uint8]Note) control.Restore {
 	return k.known
 }
 
-func (k *Keeper) store(view View, known control.Restore) error {
+func (k *Keeper) store(ctx context.Context, view View, known control.Restore) error {
 	k.mu.Lock()
 	isFileNeeded := k.shelved != nil && known.Turn == 0 // Its disks may yet be attached.
 	k.mu.Unlock()
 	isSame := k.file.Restore.Turn == known.Turn && (known.Turn == 0 || maps.Equal(k.file.Stamps, view.Stamps))
-	if !k.home.Stores() || len(view.Stamps) == 0 || known.Doubt != "" || isFileNeeded || isSame {
+	if !k.stores || len(view.Stamps) == 0 || known.Doubt != "" || isFileNeeded || isSame {
 		return nil
 	}
 	next := record{view.Stamps, known}
-	if err := k.home.Use(kept.Restore, func(path string) error { return recordFile.Write(path, next) }); err != nil {
+	select {
+	case err := <-k.Store(next, true):
+		if err == nil {
+			k.file = next
+		}
 		return err
+	case <-ctx.Done():
+		return ctx.Err()
 	}
-	k.file = next
-	return nil
 }
 
-// noteFor returns the note that a peer is to get, unless it has had the same one.
-func (k *Keeper) noteFor(peer uint8, n Note) (_ Note, isDue bool) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	last, isGreeted := k.sent[peer]
-	k.sent[peer] = n
-	n.IsHello = !isGreeted
-	return n, !isGreeted || last.Heard != n.Heard || last.Restore.Turn != n.Restore.Turn || !slices.Equal(last.Restore.Volumes, n.Restore.Volumes)
+// unlessSent returns the note, unless the last one that a peer was sent says the same.
+func (n Note) unlessSent(sent **Note, isHello bool) []Note {
+	last := *sent
+	*sent, n.IsHello = &n, isHello
+	if last != nil && last.Heard == n.Heard && last.Restore.Turn == n.Restore.Turn && slices.Equal(last.Restore.Volumes, n.Restore.Volumes) {
+		return nil
+	}
+	return []Note{n}
 }

@@ -4,10 +4,12 @@ import (
 	"context"
 	"os"
 	"testing"
+	"testing/synctest"
 
 	"github.com/rs/zerolog"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/gossip"
 	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/stored/storedtest"
 )
@@ -20,21 +22,39 @@ type node struct {
 	dir   string
 	view  View
 	peers map[uint8]*node
+	steps chan struct{} // A step waits for it before it sees the view.
+	home  *kept.Home
+	stop  func()
 }
 
-func newNode(t *testing.T, id uint8, stamps Stamps) *node {
+func newNode(t *testing.T, id uint8, stamps gossip.Stamps) *node {
 	n := &node{t: t, id: id, dir: t.TempDir(), view: View{Name: "r0", Stamps: stamps}}
 	n.boot()
+	t.Cleanup(func() { n.stop() })
 	return n
 }
 
 func (n *node) boot() {
-	n.Keeper, n.peers, n.view.Peers, n.view.IsPrimary = NewKeeper(n, kept.NewHome(kept.Roots{kept.VarLib: n.dir}, n.view.Name), zerolog.Nop()), map[uint8]*node{}, nil, false
-	n.load()
+	if n.stop != nil {
+		n.stop()
+	}
+	n.home = kept.NewHome(kept.Roots{kept.VarLib: n.dir}, n.view.Name)
+	n.Keeper, n.peers, n.view.Peers, n.view.IsPrimary = NewKeeper(n, n.home, zerolog.Nop()), map[uint8]*node{}, nil, false
+	ctx, cancel := context.WithCancel(context.Background())
+	n.steps, n.stop = make(chan struct{}), func() {
+		cancel()
+		close(n.steps)
+		synctest.Wait()
+	}
+	go n.Run(ctx)
 	n.Wake()
+	synctest.Wait()
 }
 
-func (n *node) View() View { return n.view }
+func (n *node) View() View {
+	<-n.steps
+	return n.view
+}
 
 func (n *node) Send(_ context.Context, to uint8, note Note) error {
 	n.peers[to].Take(n.id, note)
@@ -65,9 +85,10 @@ func settle(nodes ...*node) {
 			nodes[0].t.Fatal("the keepers do not stop talking")
 		}
 		for _, n := range nodes {
+			synctest.Wait()
 			select {
-			case <-n.due:
-				n.step(context.Background())
+			case n.steps <- struct{}{}:
+				synctest.Wait()
 				isBusy = true
 			default:
 			}
@@ -91,7 +112,7 @@ func (n *node) expect(isUnfinished bool, when string) {
 }
 
 func restoringPair(t *testing.T) (a, b *node) {
-	a, b = newNode(t, 0, Stamps{0: 1}), newNode(t, 1, Stamps{0: 2})
+	a, b = newNode(t, 0, gossip.Stamps{0: 1}), newNode(t, 1, gossip.Stamps{0: 2})
 	connect(a, b, true)
 	a.set(0)
 	settle(a)
@@ -106,65 +127,78 @@ func restoringPair(t *testing.T) (a, b *node) {
 }
 
 func TestKeeper_ANodeThatWasCutOffHasToCatchUp(t *testing.T) {
-	a, b := restoringPair(t)
-	cut(a, b)
-	a.set()
-	settle(a)
-	b.boot()
-	b.expect(true, "after a crash")
-	connect(a, b, false)
-	a.expect(false, "beside a node with the old record")
-	b.expect(true, "before the resync")
-	connect(a, b, true)
-	b.boot()
-	b.expect(false, "after the resync and a crash")
+	synctest.Test(t, func(t *testing.T) {
+		a, b := restoringPair(t)
+		cut(a, b)
+		a.set()
+		settle(a)
+		b.boot()
+		b.expect(true, "after a crash")
+		connect(a, b, false)
+		a.expect(false, "beside a node with the old record")
+		b.expect(true, "before the resync")
+		connect(a, b, true)
+		b.boot()
+		b.expect(false, "after the resync and a crash")
+	})
 }
 
 func TestKeeper_TheRecordBelongsToTheData(t *testing.T) {
-	a, b := restoringPair(t)
-	cut(a, b)
-	b.view.Stamps = Stamps{0: 3}
-	b.boot()
-	b.expect(false, "with new meta data")
-	connect(a, b, false)
-	b.boot()
-	b.expect(true, "with a copy of the half")
+	synctest.Test(t, func(t *testing.T) {
+		a, b := restoringPair(t)
+		cut(a, b)
+		b.view.Stamps = gossip.Stamps{0: 3}
+		b.boot()
+		b.expect(false, "with new meta data")
+		connect(a, b, false)
+		b.boot()
+		b.expect(true, "with a copy of the half")
 
-	if err := b.home.Rename("r1", func(takeName func()) error { takeName(); return nil }); err != nil {
-		t.Fatal(err)
-	}
-	b.view.Name = "r1"
-	settle(b)
-	b.boot()
-	b.expect(true, "under a new name")
+		if err := b.home.Rename("r1", func(takeName func()) error { takeName(); return nil }); err != nil {
+			t.Fatal(err)
+		}
+		b.view.Name = "r1"
+		settle(b)
+		b.boot()
+		b.expect(true, "under a new name")
 
-	client := newNode(t, 2, nil)
-	connect(a, client, true)
-	client.expect(true, "without a disk")
-	cut(a, client)
-	client.expect(false, "with neither a disk nor a peer")
+		client := newNode(t, 2, nil)
+		connect(a, client, true)
+		client.expect(true, "without a disk")
+		cut(a, client)
+		client.expect(false, "with neither a disk nor a peer")
+	})
 }
 
 func TestKeeper_ADamagedFileCountsAsUnfinished(t *testing.T) {
-	a, b := restoringPair(t)
-	a.set()
-	settle(a, b)
-	cut(a, b)
-	path := kept.Restore.Path(b.dir, "r0")
+	synctest.Test(t, func(t *testing.T) {
+		a, b := restoringPair(t)
+		a.set()
+		settle(a, b)
+		cut(a, b)
+		path := kept.Restore.Path(b.dir, "r0")
+		if err := os.WriteFile(path, []byte("{"), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		b.boot()
+		settle(b)
+		b.expect(true, "with a damaged file")
+		connect(a, b, true)
+		a.expect(false, "beside a node in doubt")
+		b.boot()
+		b.expect(false, "after the peer has told")
+	})
+}
+
+func TestTheFileIsNotTrustedBlindly(t *testing.T) {
+	path := kept.Restore.Path(t.TempDir(), "r0")
+	if err := recordFile.Write(path, record{gossip.Stamps{0: 2}, control.Restore{Turn: 1800000000, State: "s"}}); err != nil {
+		t.Fatal(err)
+	}
 	storedtest.Damage(t, path, func() (r record, err error) {
 		err = recordFile.Read(path, &r)
 		return r, err
 	})
-	if err := os.WriteFile(path, []byte("{"), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	b.boot()
-	settle(b)
-	b.expect(true, "with a damaged file")
-	connect(a, b, true)
-	a.expect(false, "beside a node in doubt")
-	b.boot()
-	b.expect(false, "after the peer has told")
 }
 
 func TestPath_IsNotTrustedBlindly(t *testing.T) {

@@ -1,0 +1,98 @@
+package gossip
+
+import (
+	"bytes"
+	"sync"
+	"time"
+
+	"github.com/urbd/urbd/internal/stored"
+)
+
+// ClosePatience is how long the end of a resource waits for a last write.
+const ClosePatience = time.Second
+
+// file is the file of a record. Its file system may hang, so only goroutines touch it that nobody has to wait for.
+type file struct {
+	mu      sync.Mutex
+	next    func()        // The write that waits.
+	writing chan struct{} // It is closed when the writer ends, and nil while there is none.
+
+	// These belong to read, and then to the writer.
+	text      []byte
+	hasWarned bool // The last write has failed, and the log says so.
+}
+
+func (k *Keeper[Note, Has]) read(into any) error {
+	return k.record.Home.Use(k.record.Row, func(path string) (err error) {
+		if k.file.text, err = k.ReadBytes(path); err != nil {
+			return err
+		}
+		return stored.Kind{}.Decode(path, k.file.text, into)
+	})
+}
+
+// Store has a value written, and must not be called before Load has read the file. The channel gets the outcome, unless a
+// later value overtakes this one before its write has begun. The log tells of a failure if the value matters.
+func (k *Keeper[Note, Has]) Store(value any, matters bool) <-chan error {
+	text, err := stored.Kind{}.Encode(value)
+	if err != nil {
+		panic("gossip: " + err.Error()) // Each part of a record fits into a note.
+	}
+	f, outcome := &k.file, make(chan error, 1)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.next = func() {
+		err := k.write(text)
+		isLoss := err != nil && matters
+		if isLoss && !f.hasWarned {
+			k.record.Log.Warn().Err(err).Msg(k.record.Name + " could not be stored, so after a reboot this node knows only what its peers tell")
+		}
+		f.hasWarned = isLoss
+		outcome <- err
+	}
+	if f.writing == nil {
+		f.writing = make(chan struct{})
+		go f.writeAll()
+	}
+	return outcome
+}
+
+func (f *file) writeAll() {
+	for {
+		f.mu.Lock()
+		next := f.next
+		if f.next = nil; next == nil {
+			close(f.writing)
+			f.writing = nil
+			f.mu.Unlock()
+			return
+		}
+		f.mu.Unlock()
+		next()
+	}
+}
+
+func (k *Keeper[Note, Has]) write(text []byte) error {
+	if bytes.Equal(text, k.file.text) {
+		return nil
+	}
+	k.file.text = nil // After a failure the file may have either text.
+	err := k.record.Home.Use(k.record.Row, func(path string) error { return stored.Kind{}.WriteBytes(path, text) })
+	if err == nil {
+		k.file.text = text
+	}
+	return err
+}
+
+// Close waits a moment for the last write, so that the next keeper of the resource finds it.
+func (k *Keeper[Note, Has]) Close() {
+	k.file.mu.Lock()
+	writing := k.file.writing
+	k.file.mu.Unlock()
+	if writing != nil {
+		select {
+		case <-writing:
+		case <-time.After(ClosePatience):
+		}
+	}
+}

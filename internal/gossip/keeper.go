@@ -1,0 +1,129 @@
+// Package gossip keeps a small record that all nodes of a resource share, such as that of its scrubs. Each node tells the
+// record to its peers in notes, and stores it in a file.
+//
+// The feature that owns a record says which of two versions counts, and what a peer lacks. A Keeper does the rest: it takes
+// the steps, greets each new connection, remembers what each peer has been told, and reads and writes the file.
+package gossip
+
+import (
+	"context"
+	"sync"
+
+	"github.com/rs/zerolog"
+
+	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/stored"
+)
+
+// Stamps name the meta data of a node's disks, by volume. A file has them, because a record belongs to the data.
+type Stamps map[uint32]uint64
+
+// Overlap reports whether both name one same disk.
+func (s Stamps) Overlap(other Stamps) bool {
+	for volume, stamp := range s {
+		if theirs, has := other[volume]; has && theirs == stamp {
+			return true
+		}
+	}
+	return false
+}
+
+// Record is what the owner of a record gives to its Keeper. Note is the type of its notes.
+type Record[Note any] struct {
+	Name string // It stands in the log, as in "the record of the scrubs".
+	Home *kept.Home
+	Row  *kept.Row
+	Log  zerolog.Logger
+	Lock sync.Locker // It guards the record, and with it what the Keeper knows of the peers.
+	Send func(ctx context.Context, peer uint8, n Note) error
+	// Load is called once, on a goroutine of its own, unless the daemon stores nothing. read decodes the file.
+	Load func(read func(into any) error)
+	// Step follows each Wake. It brings the record up to date, and calls Tell and Store.
+	Step func(ctx context.Context)
+}
+
+// A Keeper keeps one record on one node. Has is the type of what a peer is known to have, whose zero value is nothing.
+type Keeper[Note, Has any] struct {
+	ReadBytes func(path string) ([]byte, error) // A test may replace it before Run.
+
+	record Record[Note]
+	due    chan struct{}
+	loaded chan struct{}
+	peers  map[uint8]*Has // Those that have been greeted in their present connection.
+	file   file
+}
+
+// New returns a keeper that does nothing until Run is called.
+func New[Note, Has any](r Record[Note]) *Keeper[Note, Has] {
+	return &Keeper[Note, Has]{ReadBytes: stored.Kind{}.ReadBytes, record: r, due: make(chan struct{}, 1), loaded: make(chan struct{}), peers: map[uint8]*Has{}}
+}
+
+// Wake asks for a step, because the record, a role, a disk or the configuration has changed. It does not block.
+func (k *Keeper[Note, Has]) Wake() {
+	select {
+	case k.due <- struct{}{}:
+	default:
+	}
+}
+
+// Regreet says that a connection has come or gone, so that notes may have been lost.
+func (k *Keeper[Note, Has]) Regreet() {
+	k.record.Lock.Lock()
+	clear(k.peers)
+	k.record.Lock.Unlock()
+	k.Wake()
+}
+
+// Loaded is closed when Load has returned, or is not needed. That may take for ever, because a file system may hang.
+func (k *Keeper[Note, Has]) Loaded() <-chan struct{} { return k.loaded }
+
+// Run reads the file, and takes steps until ctx ends. The first step follows the first Wake, and another one follows Load.
+// The caller calls Close afterwards.
+func (k *Keeper[Note, Has]) Run(ctx context.Context) {
+	go func() {
+		defer close(k.loaded)
+		if k.record.Home.Stores() {
+			k.record.Load(k.read)
+		}
+	}()
+	var loaded chan struct{}
+	for isFirst := true; ; isFirst = false {
+		select {
+		case <-ctx.Done():
+			return
+		case <-loaded:
+			loaded = nil
+		case <-k.due:
+		}
+		if isFirst {
+			loaded = k.loaded
+		}
+		k.record.Step(ctx)
+	}
+}
+
+// Heard is called for each note of a peer, with the lock. A hello says that the peer has just met this node, and wants to
+// be told everything. Heard returns what the peer is known to have, or nil if it has yet to be greeted.
+func (k *Keeper[Note, Has]) Heard(peer uint8, isHello bool) *Has {
+	if k.peers[peer] != nil && isHello {
+		k.peers[peer] = new(Has)
+	}
+	return k.peers[peer]
+}
+
+// Tell sends a peer the notes that lacks returns. lacks runs with the lock, and adds those notes to has. If isHello is
+// true, its first note has to be a hello.
+func (k *Keeper[Note, Has]) Tell(ctx context.Context, peer uint8, lacks func(has *Has, isHello bool) []Note) {
+	k.record.Lock.Lock()
+	isHello := k.peers[peer] == nil
+	if isHello {
+		k.peers[peer] = new(Has)
+	}
+	notes := lacks(k.peers[peer], isHello)
+	k.record.Lock.Unlock()
+	for _, n := range notes {
+		if err := k.record.Send(ctx, peer, n); err != nil {
+			k.record.Log.Debug().Err(err).Msg("a peer was not told " + k.record.Name) // Its next connection begins with a hello.
+		}
+	}
+}
