@@ -2,7 +2,6 @@ package main
 
 import (
 	"bufio"
-	"encoding/json"
 	"errors"
 	"io"
 	"os"
@@ -10,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/urbd/urbd/internal/jsonform"
 	"github.com/urbd/urbd/internal/unixsock"
 )
 
@@ -22,7 +22,7 @@ type line struct {
 func newLine(f *os.File) *line { return &line{f, bufio.NewReader(f)} }
 
 func (l *line) say(v any) error {
-	b, err := json.Marshal(v)
+	b, err := jsonform.Marshal(v)
 	if err != nil {
 		return err
 	}
@@ -32,7 +32,7 @@ func (l *line) say(v any) error {
 
 // give says v and hands a file over with it.
 func (l *line) give(v any, f *os.File) error {
-	b, err := json.Marshal(v)
+	b, err := jsonform.Marshal(v)
 	if err != nil {
 		return err
 	}
@@ -78,7 +78,7 @@ func (l *line) take(v any, d time.Duration) (*os.File, error) {
 	if n == 0 {
 		return nil, io.EOF
 	}
-	return handedFile(rights[:rn]), json.Unmarshal(b[:n], v)
+	return handedFile(rights[:rn]), jsonform.Unmarshal(b[:n], v)
 }
 
 // handedFile returns the file that came with a message, or nil.
@@ -99,7 +99,7 @@ func (l *line) hear(v any, d time.Duration) error {
 	if err != nil {
 		return err
 	}
-	return json.Unmarshal(b, v)
+	return jsonform.Unmarshal(b, v)
 }
 
 func isEOF(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, unix.ECONNRESET) }

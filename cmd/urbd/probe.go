@@ -1,7 +1,6 @@
 package main
 
 import (
-	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
@@ -14,6 +13,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/internal/folders"
+	"github.com/urbd/urbd/internal/jsonform"
 	"github.com/urbd/urbd/internal/unixsock"
 )
 
@@ -71,10 +71,10 @@ func askProbe(runDir, question string, timeout time.Duration) (a answer, err err
 		return a, err
 	}
 	defer c.Close()
-	if err := errors.Join(c.SetDeadline(time.Now().Add(timeout)), json.NewEncoder(c).Encode(question)); err != nil {
+	if err := errors.Join(c.SetDeadline(time.Now().Add(timeout)), jsonform.Write(c, question)); err != nil {
 		return a, err
 	}
-	err = json.NewDecoder(c).Decode(&a)
+	err = jsonform.NewReader(c).Read(&a)
 	return a, err
 }
 
@@ -103,7 +103,7 @@ func openProbes(runDir string, node interface{ Ready() error }) (*probes, error)
 func (p *probes) answer(c net.Conn) {
 	defer c.Close()
 	var question string
-	if c.SetReadDeadline(time.Now().Add(orderPatience)) != nil || json.NewDecoder(c).Decode(&question) != nil {
+	if c.SetReadDeadline(time.Now().Add(orderPatience)) != nil || jsonform.NewReader(c).Read(&question) != nil {
 		return
 	}
 	var a answer
@@ -116,7 +116,7 @@ func (p *probes) answer(c net.Conn) {
 			a.Waits = err.Error()
 		}
 	}
-	_ = json.NewEncoder(c).Encode(a) // Who asked may have gone.
+	_ = jsonform.Write(c, a) // Who asked may have gone.
 }
 
 // notePatience is how long a daemon that ends waits for its engines to tell their connections.

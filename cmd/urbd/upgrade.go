@@ -1,7 +1,6 @@
 package main
 
 import (
-	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
@@ -16,6 +15,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/internal/folders"
 	"github.com/urbd/urbd/internal/health/logbook"
+	"github.com/urbd/urbd/internal/jsonform"
 )
 
 const upgradeUsage = `Usage: urbd upgrade [options] [PROGRAM]
@@ -108,7 +108,7 @@ func ask(runDir, program string, force bool) (a answer, err error) {
 	if err := sendOrder(conn, order{program, st.Dev, st.Ino, force}); err != nil {
 		return a, fmt.Errorf("ask the daemon: %w", err)
 	}
-	if err := json.NewDecoder(conn).Decode(&a); err != nil {
+	if err := jsonform.NewReader(conn).Read(&a); err != nil {
 		return a, fmt.Errorf("the daemon did not answer (%w): its log says why; urbdsetup status shows whether it serves", err)
 	}
 	return a, nil
@@ -182,7 +182,7 @@ func (x *door) visitor(c *net.UnixConn) {
 	defer c.Close()
 	o, err := receiveOrder(c)
 	if err != nil {
-		_ = json.NewEncoder(c).Encode(answer{Err: err.Error()}) // who asked may have gone
+		_ = jsonform.Write(c, answer{Err: err.Error()}) // who asked may have gone
 		return
 	}
 	told := make(chan struct{})
@@ -191,7 +191,7 @@ func (x *door) visitor(c *net.UnixConn) {
 	if a.Err != "" {
 		x.d.log.Error().EmbedObject(logbook.Note).Str("program", o.Program).Str("why", a.Err).Msg("no upgrade")
 	}
-	_ = json.NewEncoder(c).Encode(a) // who asked may have gone
+	_ = jsonform.Write(c, a) // who asked may have gone
 }
 
 // obey starts a successor and, when it is ready, ends our term. told is closed when

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -10,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/control/netlink"
+	"github.com/urbd/urbd/internal/jsonform"
 )
 
 // This file carries the order of "urbd upgrade" to the daemon, together with the sender's rights.
@@ -20,7 +20,7 @@ const orderPatience = 30 * time.Second
 // sendOrder sends an order with the proof that this process has CAP_NET_ADMIN. Without that
 // capability it sends the order alone, and the daemon says why it refuses.
 func sendOrder(c *net.UnixConn, o order) error {
-	text, err := json.Marshal(o)
+	text, err := jsonform.Marshal(o)
 	if err != nil {
 		return err
 	}
@@ -61,7 +61,7 @@ func receiveOrder(c *net.UnixConn) (o order, err error) {
 	if refused != nil {
 		return o, fmt.Errorf("an upgrade needs root with CAP_NET_ADMIN: %w", refused)
 	}
-	if json.Unmarshal(text[:n], &o) != nil {
+	if jsonform.Unmarshal(text[:n], &o) != nil {
 		return o, errors.New("that is no order of urbd upgrade")
 	}
 	return o, nil

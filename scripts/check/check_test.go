@@ -171,3 +171,17 @@ func TestFileLength(t *testing.T) {
 		}
 	}
 }
+
+// The defaults of encoding/json/v2 would change what partners and scripts get, so only one package chooses the options.
+func TestShippedJSONHasOneForm(t *testing.T) {
+	for _, f := range load(t).files {
+		if f.test || strings.HasPrefix(f.dir, "scripts") || f.dir == "internal/jsonform" || f.dir == "internal/stored" {
+			continue
+		}
+		for _, spec := range f.ast.Imports {
+			if path := spec.Path.Value; path == `"encoding/json"` || path == `"encoding/json/v2"` {
+				t.Errorf("%s imports %s: use internal/jsonform", f.name, path)
+			}
+		}
+	}
+}

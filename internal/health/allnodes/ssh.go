@@ -4,13 +4,13 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
 	"time"
 
 	"github.com/urbd/urbd/internal/health"
+	"github.com/urbd/urbd/internal/jsonform"
 	"github.com/urbd/urbd/internal/remote"
 )
 
@@ -46,7 +46,7 @@ func AskThroughSSH(ctx context.Context, node string, resources []string, salt st
 func findReport(text string) *health.NodeReport {
 	_, rest, found := strings.Cut(text, "{\n  \"node\":")
 	var report health.NodeReport
-	if !found || json.NewDecoder(strings.NewReader(`{"node":`+rest)).Decode(&report) != nil {
+	if !found || jsonform.NewReader(strings.NewReader(`{"node":`+rest)).Read(&report) != nil {
 		return nil
 	}
 	return &report

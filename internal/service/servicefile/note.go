@@ -1,6 +1,6 @@
 package servicefile
 
-import "encoding/json"
+import "github.com/urbd/urbd/internal/jsonform"
 
 // A Note is what a promoter tells the other nodes, by way of the daemons. The zero value stands for a node on which no
 // promoter is at work.
@@ -19,7 +19,7 @@ func ParseNote(text string) *Note {
 		return nil
 	}
 	var n Note
-	if json.Unmarshal([]byte(text), &n) != nil {
+	if jsonform.Unmarshal([]byte(text), &n) != nil {
 		return &Note{}
 	}
 	return &n
@@ -28,7 +28,7 @@ func ParseNote(text string) *Note {
 // Encode returns the note in at most limit bytes. It leaves out the oldest stays for that, and then the objection's end.
 func (n Note) Encode(limit int) string {
 	for {
-		text, err := json.Marshal(n)
+		text, err := jsonform.Marshal(n)
 		switch {
 		case err != nil:
 			panic(err)
