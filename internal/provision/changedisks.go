@@ -164,10 +164,13 @@ func (a *agent) eraseVolume(h *host, v volume, wipe bool) (whyNot string, err er
 	if err != nil {
 		return "no meta data can be read there", nil
 	}
-	_, err = knowndisks.Open(folders.VarLib).Admit(&knowndisks.Candidate{
+	admission, err := knowndisks.Open(folders.VarLib).Admit(&knowndisks.Candidate{
 		Volume: knowndisks.Volume{Resource: a.job.Resource, NodeID: uint32(h.ID), Number: uint32(v.Number)}, Minor: uint32(v.Minor),
 		Path: v.Disk, MetaPath: carrier.Name(), Data: knowndisks.IdentityOf(v.Disk), Meta: knowndisks.IdentityOf(carrier.Name()),
 		Disk: disks.data, MetaData: f, HasDisk: func(knowndisks.Volume) bool { return false }})
+	if err == nil && admission.IsRecognised {
+		err = a.followRename(admission.Former, h)
+	}
 	refusal, isRefused := errors.AsType[*knowndisks.Refusal](err)
 	switch {
 	case isRefused && (refusal.Kind == knowndisks.Anothers || refusal.Kind == knowndisks.DamagedNote || wipe):

@@ -7,7 +7,9 @@ import (
 	"slices"
 
 	"github.com/urbd/urbd/internal/backup/farcopy"
+	"github.com/urbd/urbd/internal/folders"
 	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/ondisk/knowndisks"
 )
 
 // This file is about the data of a resource that a node has outside its disks.
@@ -45,6 +47,17 @@ func (a *agent) eraseBlocks(wipe bool) (*leftovers, error) {
 	}
 	paths, err := kept.Usual().SetBlocksAside(a.job.Resource)
 	return &leftovers{Blocks: paths}, err
+}
+
+// followRename fetches the files of a resource that has not been up since it got its name in the configuration. They stay
+// if the former name has other volumes too.
+func (a *agent) followRename(former string, h *host) error {
+	for _, minor := range knowndisks.Open(folders.VarLib).Minors(former) {
+		if !slices.ContainsFunc(h.Volumes, func(v volume) bool { return v.Minor == int(minor) }) {
+			return nil
+		}
+	}
+	return kept.Roots{kept.VarLib: folders.VarLib}.Rename(former, a.job.Resource, nil)
 }
 
 // forgetFormerVolumes removes the files of the volumes that neither the configuration nor the daemon has any more.

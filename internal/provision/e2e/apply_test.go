@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/urbd/urbd/internal/kept"
 )
 
 const threeNodes = "alpha:/dev/sdb beta:/dev/sdb gamma:none"
@@ -163,7 +165,14 @@ func TestDestroy(t *testing.T) {
 
 	w.on("alpha", "urbdadm init demo --overwrite alpha --overwrite beta "+threeNodes+" && urbdadm wait-sync demo")
 	w.lose(gamma)
+	// beta is as if the resource had just got its name in the configuration.
+	beta.Run("urbdadm", "down", "demo")
+	put(t, beta, "/var/lib/urbd/scrub/demo/1.1.1.blocks", "saved", 0o600)
+	if err := (kept.Roots{kept.VarLib: beta.Root("/var/lib/urbd")}).Rename("demo", "former", nil); err != nil {
+		t.Fatal(err)
+	}
 	w.on("alpha", "urbdadm destroy demo --yes --wipe --without gamma")
+	beta.Shell("! find /var/lib/urbd | grep -e former -e blocks")
 	for _, n := range w.Nodes[:2] {
 		w.expectClean(n)
 		expectEqual(t, "the disk of "+n.Name, stored(t, n.Disk(0), 31*mib), make([]byte, 31*mib))

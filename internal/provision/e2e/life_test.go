@@ -275,7 +275,7 @@ func TestEveryFeatureThroughAWholeLife(t *testing.T) {
 		l.fails(m, "urbdadm health "+to, "has not ended")
 	})
 
-	// beta is lost, and delta takes its place. When beta is back, it has to be wiped by itself.
+	t.Log("beta is lost, and delta takes its place. When beta is back, it has to be wiped by itself.")
 	l.beta.CutPower()
 	l.await(l.alpha, "! urbdadm cstate NAME:beta | grep Connected")
 	l.sh(l.alpha, "urbdadm apply NAME --yes alpha:/dev/sdb delta:/dev/sdb --witness delta --token "+l.token)
