@@ -192,8 +192,11 @@ func TestInformantKnowsASibling(t *testing.T) {
 		s.do(nC, detaching)
 		op := s.submit(nA, replication.OpWrite, 0)
 		s.link(nA, nB).Cut()
+		// A has to miss B first. Otherwise B hears through C that A still writes, and becomes Outdated.
+		s.Nodes[nA].Command(command{Kind: replication.CmdDisconnect, Peer: nB, Force: true})
 		s.until("n0 uuid", func() { s.link(nA, nC).Cut() })
 		s.Run(60 * Second)
+		s.do(nA, command{Kind: replication.CmdConnect, Peer: nB})
 		s.primary(nB)
 		s.write(nB, 1, 1)
 		s.cut(nB, nC)
