@@ -35,7 +35,7 @@ var claims = []string{
 	"a disk opened late", "promoted without a disk", "a detach, a broken network, a dead peer", "a detach, a broken network, an attach",
 	"a volume made anew", "two Primaries", "a Primary gave in", "sent P_SUPERSEDED", "sent P_RETRY_WRITE",
 	"sent P_BITMAP", "sent P_CSUM_RS_REQUEST", "sent P_RS_THIN_REQ", "sent P_RS_DEALLOCATED",
-	"sent P_RS_SPLIT", "a hole found in the map", "a target with old data",
+	"a hole found in the map", "a target with old data",
 }
 
 // claims9 lists what lives in DRBD 9's dialect must cover. It has only the cases that are special to that dialect.
@@ -44,7 +44,7 @@ var claims9 = []string{
 	"handshake rule both-off", "handshake rule bitmap-peer", "handshake rule bitmap-self",
 	"handshake rule sync-source-missed-finish", "handshake rule sync-target-peer-missed-finish",
 	"sent P_TWOPC_PREPARE", "sent P_TWOPC_COMMIT", "sent P_TWOPC_ABORT", "sent P_TWOPC_YES", "sent P_TWOPC_NO", "sent P_TWOPC_RETRY",
-	"sent P_UUIDS110", "sent P_CURRENT_UUID", "sent P_DAGTAG", "sent P_PEER_ACK", "sent P_DISCONNECT", "sent P_RS_CANCEL",
+	"sent P_UUIDS110", "sent P_CURRENT_UUID", "sent P_DAGTAG", "sent P_PEER_ACK", "sent P_DISCONNECT", "sent P_RS_CANCEL", "sent P_RS_SPLIT",
 	"repl WFBitMapT -> SyncTarget", "repl Ahead -> SyncSource", "repl Behind -> SyncTarget",
 }
 
