@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -268,8 +267,6 @@ func (n *Node) resourceList() []*resource {
 	defer n.mu.Unlock()
 	return n.resourcesLocked()
 }
-
-func utoa(n uint32) string { return strconv.FormatUint(uint64(n), 10) }
 
 func appendError(errs []error, err error) []error {
 	if err != nil {
