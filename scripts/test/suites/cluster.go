@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -44,11 +45,15 @@ func newCluster(fileSystem string) *cluster {
 		fmt.Fprintf(&config, resourceText, name, i)
 	}
 	modules := append(strings.Fields(fileSystem), "ublk_drv", "dm_mod", "dm_flakey", "loop", "tls", "gcm", "aesni-intel")
-	c := &cluster{Lab: lab.New(guest{}, lab.Options{Nodes: []string{"alice", "bob", "carol"}, Disks: len(resources), Kind: lab.Virtio,
-		Config: config.String(), Modules: modules})}
+	c := &cluster{Lab: lab.New(guest{}, lab.Options{Nodes: []string{"alice", "bob", "carol"}, Disks: len(resources), Kind: lab.Virtio, Modules: modules})}
 	c.alice = c.Node("alice")
 	c.startUdev()
+	// A loop device zeroes by unmapping. On a bare virtio disk each mkfs would have all of its discard read back.
+	for _, d := range slices.Concat(c.alice.Disks, c.Node("bob").Disks) {
+		d.Path = strings.TrimSpace(c.alice.Run("losetup", "--find", "--show", "--direct-io=on", d.Raw))
+	}
 	for _, n := range c.Nodes() {
+		n.WriteFile("/etc/urbd.conf", c.Expand(config.String()))
 		c.daemons = append(c.daemons, n.StartDaemon(5*time.Minute, "urbd", program("urbd"), "--log-format", "console"))
 		if n.Name != "carol" {
 			c.adm(n, "create-md", "--force", "--checksums", "all")

@@ -31,17 +31,24 @@ const (
 
 func answerFile(report int, answer string) string { return fmt.Sprintf(".%d-%s", report, answer) }
 
+// suite runs the tests of a guest, in their order.
+type suite interface {
+	// run returns when a test has ended, and nothing is written to the volumes until the next call.
+	run(test string) (result outcome, output string)
+	// end lets go of the volumes.
+	end()
+}
+
 func inside(o options) {
 	c := newCluster(o.fileSystems)
-	runTest := c.runBlktest
+	var s suite = &blktestsRun{c, o}
 	if o.suite == xfstests {
-		runTest = c.runXfstest
-		c.prepareXfstests(o)
+		s = startXfstests(c, o)
 	}
 	for i, test := range strings.Fields(o.tests) {
 		began := time.Now()
 		rep := report{Test: test, Sizes: c.sizes}
-		result, output := runTest(o, test)
+		result, output := s.run(test)
 		if rep.Outcome, rep.Seconds = result, int(time.Since(began).Seconds()); result != passed {
 			rep.Why = output
 		}
@@ -52,12 +59,15 @@ func inside(o options) {
 		line, err := json.Marshal(rep)
 		must(err)
 		fmt.Printf("%s\n", line)
-		if !mayGoOn(i) && rep.Outcome == failed {
-			return // The test may have left a mount behind.
-		} else if !mayGoOn(i) {
-			break
+		if mayGoOn(i) {
+			continue
 		}
+		if rep.Outcome == failed {
+			return // The test may have left a mount behind.
+		}
+		break
 	}
+	s.end()
 	c.down()
 }
 
@@ -74,43 +84,24 @@ func mayGoOn(report int) (may bool) {
 	return may
 }
 
-// prepareXfstests makes the users that xfstests needs, and the file system that all its tests share.
-func (c *cluster) prepareXfstests(o options) {
-	c.alice.Shell(`mkdir -p /mnt/test /mnt/scratch
-for user in 60001:fsgqa 60002:fsgqa2 60003:123456-fsgqa; do
-	echo "${user#*:}:x:${user%:*}:${user%:*}::/tmp:/bin/bash" >>/etc/passwd
-	echo "${user#*:}:*:1::::::" >>/etc/shadow
-	echo "${user#*:}:x:${user%:*}:" >>/etc/group
-done`)
-	c.alice.RunFor(10*time.Minute, "mkfs."+o.fileSystems, "-q", device(0))
+// results is where the suites leave their logs.
+const results = "/result/results"
+
+// blktestsRun calls blktests once for each test.
+type blktestsRun struct {
+	*cluster
+	options
 }
 
-func (c *cluster) runXfstest(o options, test string) (outcome, string) {
-	args := []string{"env", "-C", o.tree, "FSTYP=" + o.fileSystems, "RESULT_BASE=/tmp/results",
-		"TEST_DEV=" + device(0), "TEST_DIR=/mnt/test", "SCRATCH_DEV=" + device(1), "SCRATCH_MNT=/mnt/scratch"}
-	if o.soak > 0 {
-		args = append(args, fmt.Sprintf("SOAK_DURATION=%d", int(o.soak.Seconds())))
-	}
-	output, status := c.runSuite(o, append(args, "./check", test))
-	return outcomeOfXfstests(test, output, status), output
-}
-
-func (c *cluster) runBlktest(o options, test string) (outcome, string) {
-	// blktests looks at the device before it writes, and changes attributes that a Secondary's device has too. So alice
-	// is Primary throughout.
-	c.adm(c.alice, "primary", resources[0])
-	output, status := c.runSuite(o, []string{"env", "-C", o.tree, "TEST_DEVS=" + device(0), "TIMEOUT=12", "./check", "--output", "/tmp/results", test})
-	result, _ := os.ReadFile(filepath.Join("/result/results", filepath.Base(device(0)), test)) // Without it the test has failed.
-	return outcomeOfBlktests(string(result), status), output
-}
-
-// runSuite runs a suite's program on alice. It moves the suite's results to the host, and returns when nothing is being written.
-func (c *cluster) runSuite(o options, args []string) (output string, status int) {
-	out, err := c.alice.Exec(testPatience+o.soak, "", args...)
-	output = out.Stdout + out.Stderr
+func (b *blktestsRun) run(test string) (outcome, string) {
+	b.adm(b.alice, "primary", resources[0]) // Some tests only read, and some change attributes of the device.
+	out, err := b.alice.Exec(testPatience, "", "env", "-C", b.tree, "TEST_DEVS="+device(0), "TIMEOUT=12", "./check", "--output", results, test)
 	if err != nil {
-		return output + err.Error() + "\n", 1
+		return failed, out.Stdout + out.Stderr + err.Error() + "\n"
 	}
-	c.alice.Shell("sync; cp -r /tmp/results /result/; rm -r /tmp/results")
-	return output, out.Status
+	b.alice.Run("sync", device(0))
+	result, _ := os.ReadFile(filepath.Join(results, filepath.Base(device(0)), test)) // Without it the test has failed.
+	return outcomeOfBlktests(string(result), out.Status), out.Stdout + out.Stderr
 }
+
+func (*blktestsRun) end() {}

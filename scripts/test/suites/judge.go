@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"regexp"
-	"slices"
 	"strings"
 
 	"github.com/urbd/urbd/scripts/lab"
@@ -20,13 +19,14 @@ const (
 	notRun outcome = "not run" // The suite has declined to run the test here.
 )
 
-// outcomeOfXfstests reads what "check" has printed for one test. Its exit code is 0 also for a test that it did not run.
-func outcomeOfXfstests(test, output string, status int) outcome {
-	lines := strings.Split(output, "\n")
+// outcomeOfXfstests finds the line of a test in what "check" has printed. That line has only the test's time if the test
+// has passed, and the checks of the file systems and of the kernel's log after it.
+func outcomeOfXfstests(test, output string) outcome {
+	line := regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(test) + ` +(\d+s$|\[not run\])`).FindString(output)
 	switch {
-	case status != 0 || !slices.Contains(lines, "Ran: "+test):
+	case line == "":
 		return failed
-	case slices.Contains(lines, "Not run: "+test):
+	case strings.HasSuffix(line, "]"):
 		return notRun
 	}
 	return passed

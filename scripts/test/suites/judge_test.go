@@ -7,17 +7,18 @@ import (
 )
 
 func TestOutcomes(t *testing.T) {
-	const test, ran = "generic/013", "generic/013  7s\nRan: generic/013\n"
+	const test = "generic/013"
 	for name, c := range map[string]struct{ got, want outcome }{
-		"xfstests passes":             {outcomeOfXfstests(test, ran+"Passed all 1 tests\n", 0), passed},
-		"xfstests fails":              {outcomeOfXfstests(test, ran+"Failures: generic/013\n", 1), failed},
-		"xfstests declines":           {outcomeOfXfstests(test, ran+"Not run: generic/013\nPassed all 1 tests\n", 0), notRun},
-		"xfstests does not know it":   {outcomeOfXfstests(test, "generic/013 - unknown test, ignored\n", 0), failed},
-		"xfstests runs another test":  {outcomeOfXfstests("generic/01", ran, 0), failed},
-		"blktests passes":             {outcomeOfBlktests("date\ttoday\nstatus\tpass\n", 0), passed},
-		"blktests fails":              {outcomeOfBlktests("status\tfail\n", 1), failed},
-		"blktests declines":           {outcomeOfBlktests("status\tnot run\n", 0), notRun},
-		"blktests has left no result": {outcomeOfBlktests("", 0), failed},
+		"xfstests passes":                     {outcomeOfXfstests(test, "generic/013        7s\ngeneric/014  "), passed},
+		"xfstests finds other output":         {outcomeOfXfstests(test, "generic/013       - output mismatch\ngeneric/014   7s\n"), failed},
+		"xfstests finds a broken file system": {outcomeOfXfstests(test, "generic/013       _check_xfs_filesystem: inconsistent\n 7s\n"), failed},
+		"xfstests has ended in the test":      {outcomeOfXfstests(test, "generic/013       "), failed},
+		"xfstests declines":                   {outcomeOfXfstests(test, "generic/013       [not run] no discards\n"), notRun},
+		"xfstests does not know it":           {outcomeOfXfstests(test, "generic/013 - unknown test, ignored\n"), failed},
+		"blktests passes":                     {outcomeOfBlktests("date\ttoday\nstatus\tpass\n", 0), passed},
+		"blktests fails":                      {outcomeOfBlktests("status\tfail\n", 1), failed},
+		"blktests declines":                   {outcomeOfBlktests("status\tnot run\n", 0), notRun},
+		"blktests has left no result":         {outcomeOfBlktests("", 0), failed},
 	} {
 		if c.got != c.want {
 			t.Errorf("%s: %s, want %s", name, c.got, c.want)
