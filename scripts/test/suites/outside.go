@@ -110,7 +110,7 @@ func (r *run) testsOf(fs string) []string {
 	return slices.DeleteFunc(tests, func(test string) bool { return slices.Contains(strings.Split(string(text), "\n"), r.name(fs, test)) })
 }
 
-// runGuest runs tests in one guest, and returns how many of them have got an outcome. That is at least one.
+// runGuest runs tests in one guest, and returns how many of them have got an outcome. Unless ctx ends, that is at least one.
 func (r *run) runGuest(ctx context.Context, fs string, tests []string) (done int) {
 	dir := filepath.Join(r.out, strings.TrimPrefix(fs+"-"+time.Now().Format("0102-150405"), "-"))
 	c := vm.Config{
@@ -137,11 +137,15 @@ func (r *run) runGuest(ctx context.Context, fs string, tests []string) (done int
 	}
 	out.Close()
 	reading.Wait()
+	isInterrupted := ctx.Err() != nil
+	if isInterrupted { // The test that was running is left for the next run.
+		result.Status, err = 0, nil
+	}
 	if complaint := vm.Complaint(dir); complaint != "" {
 		good, err = nil, errors.Join(err, errors.New(complaint)) // Any of the tests may have caused it.
 	}
 	err = errors.Join(err, r.notePassed(good))
-	if err != nil || result.Status != 0 || done == 0 {
+	if err != nil || result.Status != 0 || done == 0 && !isInterrupted {
 		r.counts[failed]++
 		fmt.Printf("%s the guest, after %d tests, with status %d: %v\n    its logs are in %s\n", failed, done, result.Status, err, dir)
 		if done == 0 || !hasFailed && result.Status != 0 { // The test that it was running gets no second chance.
