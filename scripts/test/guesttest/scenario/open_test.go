@@ -96,6 +96,11 @@ func TestOpen_Reader(t *testing.T) {
 		t.Errorf("a read beside a Primary: %v", err)
 	}
 	c.a.adm("secondary", "r0")
+	lab.Eventually(t, 30*time.Second, "the new data", func() error { _, err := c.b.Try(compare...); return err })
+	c.b.readOnly(true) // The reader is stale.
+	if err := reader.Close(); err != nil {
+		t.Fatal(err)
+	}
 	c.atRest()
 	c.b.Run(compare...)
 }
