@@ -1,10 +1,12 @@
 package e2e
 
 import (
+	"encoding/json"
 	"path/filepath"
 	"reflect"
 	"testing"
 
+	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/scripts/gotool"
 	"github.com/urbd/urbd/scripts/test/native"
 )
@@ -18,7 +20,12 @@ func TestStoredBy04(t *testing.T) {
 	put(t, beta.Disk(0), rotten(1), mib)
 	alpha.Run(filepath.Join(released, "urbdadm"), "scrub", r0, "--keep", alpha.Name)
 	diskHas(t, 0, pattern(0, 2*mib), beta)
-	stored := awaitLatest(t, alpha, "it has ended", isFinished)
+	var all map[string]control.Scrubs // This tree's urbdadm does not ask a daemon of 0.4.
+	text := alpha.Run(filepath.Join(released, "urbdadm"), "scrub", r0, "--status", "--json")
+	if err := json.Unmarshal([]byte(text), &all); err != nil || all[r0].Latest == nil || !isFinished(all[r0].Latest) {
+		t.Fatalf("0.4 has not finished its scrub (%v): %s", err, text)
+	}
+	stored := all[r0].Latest
 	for _, n := range c.Nodes {
 		n.Run("urbdadm", "down", r0)
 		n.Program = ""
@@ -35,4 +42,22 @@ func TestStoredBy04(t *testing.T) {
 	scrub(t, alpha, "r0 --list-saved -v", 0, "has saved 1 block", "at offset 1048576 of volume 0, from beta")
 	scrub(t, alpha, "r0 --undo", 0, "undone: 1 block")
 	diskHas(t, mib, rotten(1), alpha, beta)
+}
+
+// A node of 0.5 and one of this tree tell each other of the scrubs that they run.
+func TestBeside05(t *testing.T) {
+	released := native.Release(t, gotool.Release05)
+	c := native.New(t, native.Options{DiskMB: 16, NoTimeouts: true})
+	alpha, beta := c.Nodes[0], c.Nodes[1]
+	beta.Run("urbdadm", "down", r0)
+	beta.Program = filepath.Join(released, "urbd")
+	beta.Restart()
+	beta.Run(filepath.Join(released, "urbdadm"), "up", r0)
+	c.InSync()
+	var last uint64
+	for _, pair := range [][2]*native.Node{{alpha, beta}, {beta, alpha}} {
+		runner, listener := pair[0], pair[1]
+		runner.Run("urbdadm", "scrub", r0)
+		last = awaitLatest(t, listener, "the scrub of "+runner.Name+" has ended", func(s *control.Scrub) bool { return isFinished(s) && s.ID > last }).ID
+	}
 }
