@@ -71,6 +71,7 @@ func TestReadAcrossBadSectorsOfAllDisksWaitsForTheirMend(t *testing.T) {
 
 func TestBadSectorDetachesBesideAPeerWithoutLooks(t *testing.T) {
 	play(t, 3, func(s *stage) {
+		s.mendsBadSectors = true
 		s.primary(nA)
 		s.write(nA, 0, 8)
 		s.spoil(nA, 5)
@@ -79,9 +80,7 @@ func TestBadSectorDetachesBesideAPeerWithoutLooks(t *testing.T) {
 		_, err := s.compares(nA, blockRange(0, 8))
 		s.expect(errors.Is(err, mend.ErrUnsupported), "the comparison ends with %v", err)
 		s.vol(nA).disk.mend()
-	}, majority, func(s *stage) {
-		s.prepare = func() { s.mendsBadSectors = true; s.link(nA, nC).Release = 0 }
-	})
+	}, majority, likeKernel(nC))
 }
 
 func TestLastGoodDiskOutlastsItsBudget(t *testing.T) {
@@ -130,9 +129,13 @@ func TestLookGivesWayToAWrite(t *testing.T) {
 		var err error
 		j := s.vol(nA).withCopies(func(ctx context.Context, v mend.Volume) { _, err = v.Compare(ctx, blockRange(0, 16)) })
 		s.Run(Second / 10)
-		took := s.takes(func() { s.ends(s.submit(nA, replication.OpWrite, 3), 0) })
+		write := s.submit(nA, replication.OpWrite, 3)
+		s.Run(Second / 4)
+		s.expect(!write.Done, "the write has not waited for the look")
+		s.Run(Second / 5)
+		s.expect(write.Done && write.Errno == 0, "the write has not succeeded within 450 ms")
 		s.Run(4 * Second)
-		s.expect(took > Second/4 && took < Second/2 && j.isDone && errors.Is(err, mend.ErrInterrupted), "the write took %d ms, and the look ended with %v", took/1e6, err)
+		s.expect(j.isDone && errors.Is(err, mend.ErrInterrupted), "the look ended with %v", err)
 		s.vol(nB).disk.delay = nil
 	}, majority, mending)
 }

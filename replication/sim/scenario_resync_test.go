@@ -239,14 +239,20 @@ func TestScenario_resync_chain_close(t *testing.T) {
 	})
 }
 
+// One block has data, and only one answer carries any: beside a kernel, and between two of urbd that look for holes as the daemon does.
 func TestScenario_resync_discard(t *testing.T) {
+	lookingForHoles := func(s *stage) {
+		s.prepare = func() { s.vol(nA).Limits.Thin, s.vol(nB).Limits.Thin = true, true }
+	}
 	for _, granularity := range []uint32{4096, 65536, 1 << 20} {
-		play(t, 2, func(s *stage) {
-			s.use(nA, 0, 1)
-			s.do(nB, command{Kind: replication.CmdInvalidate})
-			s.mend()
-			s.expect(s.Cover["sent P_RS_DATA_REPLY"] == 1, "%d answers had data", s.Cover["sent P_RS_DATA_REPLY"])
-		}, func(s *stage) { s.Conf.Disk.RSDiscardGran = granularity })
+		for _, peers := range []setup{allLikeKernels, lookingForHoles} {
+			play(t, 2, func(s *stage) {
+				s.use(nA, 0, 1)
+				s.do(nB, command{Kind: replication.CmdInvalidate})
+				s.mend()
+				s.expect(s.Cover["sent P_RS_DATA_REPLY"] == 1, "granules of %d bytes: %d answers had data", granularity, s.Cover["sent P_RS_DATA_REPLY"])
+			}, peers, func(s *stage) { s.Conf.Disk.RSDiscardGran = granularity })
+		}
 	}
 }
 
