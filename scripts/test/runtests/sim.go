@@ -14,17 +14,17 @@ import (
 // all of them. One that corrects a defect, or makes lives different, puts the new sums here and names the reason in its
 // message; the flag -digests tells which lives differ.
 const (
-	livesDigest    = "834265616feef6d7"
-	lives9Digest   = "72aa77ae5257e3c4"
-	clusterDigest  = "0b5468362aebfad7"
-	aimedDigest    = "322bf531fb3537ad"
-	v08Digest      = "fe33ca8360472eee"
-	sickDigest     = "8716907f5d15030a"
-	rotDigest      = "ff3cf16f8c41e374"
-	kernelsDigest  = "6f77f021f7941067"
-	sumsDigest     = "9c997a36ef41b5ab"
-	pairSumsDigest = "7986a75a7324da8b"
-	defaultsDigest = "3dacf33e528dcef1"
+	livesDigest    = "a6eabd2c11c2c404"
+	lives9Digest   = "0a9881370e3c1495"
+	clusterDigest  = "da5c0c09b0b46c40"
+	aimedDigest    = "03cedaf23115e134"
+	v08Digest      = "403cc2eed2ff0d10"
+	sickDigest     = "cff6c557ac355e96"
+	rotDigest      = "52ce8bc1b1a61717"
+	kernelsDigest  = "6453231b45dc1551"
+	sumsDigest     = "3c70bb8e1b3a0724"
+	pairSumsDigest = "6f3e3fc661b62880"
+	defaultsDigest = "f5230ece444f039b"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
