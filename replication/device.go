@@ -103,7 +103,7 @@ type Device struct {
 	seen      sightingKeeper
 
 	lastRead  ConnIndex // The peer that we last read from.
-	hasUsers  bool      // The volume existed when the users of the Secondary came (Core.users).
+	hasUsers  bool      // The users of the Secondary (Core.users) may know this volume.
 	usersData shownData // The data that those users began with.
 
 	readAway bool // For round-robin reading: the last read went to a peer.

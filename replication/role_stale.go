@@ -44,7 +44,7 @@ func (d *Device) shownData() shownData {
 // changes a disk within one generation.
 func (d *Device) hasChangedBelowUsers() bool {
 	then, now := d.usersData, d.shownData()
-	return now.gen == 0 || now.gen != then.gen || !then.isFromPeer && d.syncing()
+	return now.gen != then.gen || !then.isFromPeer && d.syncing()
 }
 
 // hasSolePrimaryPeer reports whether a connected peer is Primary, and may be the only one. Applications that run under
@@ -89,6 +89,11 @@ func (c *Core) followUsers() {
 	}
 	if c.reading && c.cfg.AskAccess {
 		c.noteUsers()
+	}
+	for _, d := range c.vols {
+		if c.users.exist && !d.hasUsers && d.hasData() { // The volume was added since, and can be read from now on.
+			d.hasUsers, d.usersData = true, d.shownData()
+		}
 	}
 	c.users.areStale = c.hasStaleUsers()
 }

@@ -29,15 +29,7 @@ func (n *testNode) upTwo(mine, peers netip.AddrPort) {
 	must(n.t, "new-resource", n.NewResource(ctx, "r", o))
 	must(n.t, "new-peer", n.NewPeer(ctx, n.peer(), controltest.NewNetConf()))
 	must(n.t, "new-path", n.NewPath(ctx, n.peer(), control.Path{MyAddr: genl.Addr{AddrPort: mine}, PeerAddr: genl.Addr{AddrPort: peers}}))
-	second := filepath.Join(n.dir, "second")
-	if err := os.WriteFile(second, bytes.Repeat([]byte{byte(0xa0 + n.id)}, testSize), 0o600); err != nil {
-		n.t.Fatal(err)
-	}
-	shape := md.Shape{MaxPeers: 1, Ring: actlog.Ring{Stripes: 1, StripeBlocks: 8}, BytesPerBit: 4096}
-	if err := bindtest.Create(bind.Place{Data: second, Placement: md.Internal}, md.V09, shape); err != nil {
-		n.t.Fatal(err)
-	}
-	for vol, file := range []string{n.file, second} {
+	for vol, file := range []string{n.file, n.secondDisk()} {
 		minor := uint32(100*(vol+1)) + n.id
 		must(n.t, "new-minor", n.NewMinor(ctx, "r", minor, uint32(vol), controltest.NewDeviceConf()))
 		c := controltest.NewDiskConf()
@@ -48,6 +40,20 @@ func (n *testNode) upTwo(mine, peers netip.AddrPort) {
 		must(n.t, "attach", n.Attach(ctx, minor, c))
 	}
 	must(n.t, "connect", n.Connect(ctx, n.peer(), genl.ConnectParms{}))
+}
+
+// secondDisk makes another file with fresh meta data, and returns its path.
+func (n *testNode) secondDisk() string {
+	n.t.Helper()
+	second := filepath.Join(n.dir, "second")
+	if err := os.WriteFile(second, bytes.Repeat([]byte{byte(0xa0 + n.id)}, testSize), 0o600); err != nil {
+		n.t.Fatal(err)
+	}
+	shape := md.Shape{MaxPeers: 1, Ring: actlog.Ring{Stripes: 1, StripeBlocks: 8}, BytesPerBit: 4096}
+	if err := bindtest.Create(bind.Place{Data: second, Placement: md.Internal}, md.V09, shape); err != nil {
+		n.t.Fatal(err)
+	}
+	return second
 }
 
 // Volume 1 has resync-after volume 0. It is PausedSyncT while volume 0 is being synchronised, and then

@@ -46,8 +46,10 @@ func (r *resource) mayHaveDirtyPages(s *replication.Status) bool {
 	})
 }
 
+// journalStaleUsers keeps the core's verdict for the next daemon. A core that is being rebuilt may not have heard the last
+// verdict yet, so it can only make users stale.
 func (r *resource) journalStaleUsers(s *replication.Status) {
-	if r.isServing() && r.hasStaleUsers.Swap(s.HasStaleUsers) != s.HasStaleUsers {
+	if (s.HasStaleUsers || r.isServing()) && r.hasStaleUsers.Swap(s.HasStaleUsers) != s.HasStaleUsers {
 		r.journalWithoutTurn()
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/controltest"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/transport/tcp/tcptest"
 	"github.com/urbd/urbd/ublk"
@@ -29,6 +31,7 @@ func TestStaleUser(t *testing.T) {
 		"the daemon is replaced":            {reads: true, restartsAfter: true},
 		"the peer writes after they meet":   {reads: true, peerStays: true},
 		"nobody writes, so nobody is stale": {reads: true, peerIsIdle: true},
+		"nor is anybody after an upgrade":   {hasNoDaemon: true, peerIsIdle: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -41,13 +44,10 @@ func TestStaleUser(t *testing.T) {
 			b.await("a Secondary", func(_ genl.DeviceInfo, c genl.ConnectionInfo, _ genl.PeerDeviceInfo) bool {
 				return c.Role == genl.RoleSecondary
 			})
-			open := func() {
-				a.ublk.change(func() { a.ublk.busy[100] = []ublk.Holder{{PID: 7, Comm: "viewer", How: "open"}} })
-			}
 			if c.hasNoDaemon {
 				a.stop()
 			}
-			if open(); c.reads {
+			if a.keepOpen(100); c.reads {
 				noError(t, a.live(100).queue.Read(0, make([]byte, 4096)))
 			} else if !c.hasNoDaemon {
 				a.find("r").reconcileOnce()
@@ -102,9 +102,123 @@ func TestStaleUser(t *testing.T) {
 			if err := a.live(100).queue.Read(0, got); err != nil || !bytes.Equal(got, theirs) {
 				t.Errorf("a read gives %.4q, %v", got, err)
 			}
+			a.ublk.change(func() { // The namespace of udevd has a copy of each mount, which may outlast the original.
+				a.ublk.busy[100] = []ublk.Holder{{PID: 8, Comm: "mount", How: "open"}, {PID: 9, Comm: "systemd-udevd", How: "mounted on /mnt"}}
+			})
+			if res := a.Primary(ctx, "r", false); res.Code != genl.SSDeviceInUse {
+				t.Fatalf("primary beside a mount in the namespace of udevd: %+v", res)
+			}
 			a.ublk.change(func() { clear(a.ublk.busy) })
 			must(t, "primary after the last close", a.Primary(ctx, "r", false))
 		})
+	}
+}
+
+// keepOpen gives a block device a user.
+func (n *testNode) keepOpen(id int) {
+	n.ublk.change(func() { n.ublk.busy[id] = []ublk.Holder{{PID: 7, Comm: "viewer", How: "open"}} })
+}
+
+// writeAlone has the second node of a pair write to a device while it is cut off, and connects it again.
+func (n *testNode) writeAlone(id int) {
+	n.t.Helper()
+	ctx := n.t.Context()
+	must(n.t, "disconnect", n.Disconnect(ctx, n.peer(), true))
+	must(n.t, "primary", n.Primary(ctx, "r", true))
+	noError(n.t, n.live(id).queue.Write(0, bytes.Repeat([]byte{7}, 4096), true))
+	must(n.t, "secondary", n.Secondary(ctx, "r", false))
+	must(n.t, "connect", n.Connect(ctx, n.peer(), genl.ConnectParms{}))
+}
+
+// addAbsentClient makes a pair a cluster, whose third node has no disk and never answers.
+func (n *testNode) addAbsentClient() {
+	n.t.Helper()
+	ctx, absent, conf := n.t.Context(), control.Peer{Resource: "r", NodeID: 2}, control.NewPeerDeviceConf()
+	conf.Bitmap = false
+	must(n.t, "new-peer", n.NewPeer(ctx, absent, controltest.NewNetConf()))
+	for _, v := range n.find("r").volumeList() {
+		must(n.t, "peer-device-options", n.PeerDeviceOpts(ctx, control.PeerVolume{Peer: absent, Volume: v.number}, conf))
+	}
+	must(n.t, "new-path", n.NewPath(ctx, absent, control.Path{MyAddr: genl.Addr{AddrPort: tcptest.Addr(n.t)}, PeerAddr: genl.Addr{AddrPort: tcptest.Addr(n.t)}}))
+	must(n.t, "connect", n.Connect(ctx, absent, genl.ConnectParms{}))
+}
+
+// A volume that has never had data has not changed below anybody.
+func TestUserOfBlankVolumeIsNotStale(t *testing.T) {
+	t.Parallel()
+	n := newTestNode(t, 0)
+	n.up(tcptest.Addr(t), tcptest.Addr(t))
+	n.live(100)
+	n.stop()
+	n.keepOpen(100)
+	n.restart()
+	noError(t, n.Settle(t.Context()))
+	must(t, "primary --force", n.Primary(t.Context(), "r", true))
+}
+
+// A volume that is added while another one is open is guarded too. In a cluster only the volume that is written gets a
+// new generation.
+func TestStaleUserOfAddedVolume(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	a, b := syncedPair(t)
+	must(t, "secondary", a.Secondary(ctx, "r", false))
+	a.keepOpen(100)
+	noError(t, a.live(100).queue.Read(0, make([]byte, 4096)))
+	for _, n := range []*testNode{a, b} {
+		c, file := controltest.NewDiskConf(), n.secondDisk()
+		c.BackingDev, c.MetaDev, c.MetaDevIdx = file, file, genl.MetaInternal
+		must(t, "new-minor", n.NewMinor(ctx, "r", 200+n.id, 1, controltest.NewDeviceConf()))
+		must(t, "attach", n.Attach(ctx, 200+n.id, c))
+	}
+	awaitBoth := func(disk genl.Disk) {
+		for _, n := range []*testNode{a, b} {
+			n.awaitVolume(1, "connected", func(p genl.PeerDeviceInfo) bool { return p.ReplState == genl.Established && p.DiskState == disk })
+		}
+	}
+	awaitBoth(genl.Inconsistent)
+	must(t, "new-current-uuid", a.NewCurrentUUID(ctx, 200, genl.NewCUUIDParms{ClearBitmap: true}))
+	awaitBoth(genl.UpToDate)
+	a.addAbsentClient()
+	b.addAbsentClient()
+	a.keepOpen(200)
+	noError(t, a.live(200).queue.Read(0, make([]byte, 4096)))
+	if a.find("r").status().HasStaleUsers {
+		t.Fatal("the new volume has made the users stale")
+	}
+
+	b.writeAlone(201)
+	awaitBoth(genl.UpToDate)
+	a.await("the peer", bothSecondary)
+	if a.live(200).queue.Write(0, make([]byte, 4096), true) == nil {
+		t.Error("the stale user has undone the peer's write")
+	}
+}
+
+// A daemon that ends while it still waits for an absent peer leaves word that a resync has run below the users.
+func TestStaleUserOutlastsTwoDaemons(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	a, b := syncedPair(t)
+	must(t, "secondary", a.Secondary(ctx, "r", false))
+	a.addAbsentClient()
+	b.addAbsentClient()
+	old := a.find("r")
+	a.stop()
+	old.conns[1].absentAt = 0 // As after a crash, the next daemon does not know that the client was absent.
+	noError(t, old.writeRecord())
+	a.keepOpen(100)
+	b.writeAlone(101)
+	a.restart()
+	a.await("the peer", bothSecondary)
+	a.find("r").refresh(nil)
+	if a.find("r").isServing() {
+		t.Fatal("the daemon does not wait for the absent peer")
+	}
+	a.stop()
+	a.restart()
+	if !a.find("r").status().HasStaleUsers {
+		t.Error("the users are not stale any more")
 	}
 }
 
@@ -134,11 +248,7 @@ func TestStaleClient(t *testing.T) {
 		t.Fatalf("the reader says %q", line)
 	}
 
-	must(t, "disconnect", b.Disconnect(ctx, b.peer(), true))
-	must(t, "primary", b.Primary(ctx, "r", true))
-	noError(t, b.live(101).queue.Write(0, bytes.Repeat([]byte{7}, 4096), true))
-	must(t, "secondary", b.Secondary(ctx, "r", false))
-	must(t, "connect", b.Connect(ctx, b.peer(), genl.ConnectParms{}))
+	b.writeAlone(101)
 	a.await("the peer", bothSecondary)
 	said, err := exec.Command("qemu-io", "-f", "raw", "-c", "write 0 4k", "nbd+unix:///"+socket).CombinedOutput()
 	if err == nil || !bytes.Contains(said, []byte("another node has written")) || !bytes.Contains(said, []byte("opened by qemu-io")) {

@@ -101,8 +101,9 @@ func (d *disk) knownUsers() []ublk.Holder {
 	return append(users, d.mounts...)
 }
 
-// IsProbe reports whether a holder is a program that opens every disk for a moment, and never writes.
-func IsProbe(h ublk.Holder) bool { return slices.Contains(probes, h.Comm) }
+// IsProbe reports whether a holder is a program that opens every disk for a moment, and never writes. A mount
+// is none, although it has the name of udevd if it lies in the namespace of that program.
+func IsProbe(h ublk.Holder) bool { return h.How == "open" && slices.Contains(probes, h.Comm) }
 
 // IsMountCommand reports whether a holder is mount(8), while it looks for the type of the file system.
 func IsMountCommand(h ublk.Holder) bool { return h.Comm == "mount" && h.How == "open" }
