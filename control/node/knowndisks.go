@@ -11,6 +11,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/node/bind"
+	"github.com/urbd/urbd/internal/backup/unfinished"
 	"github.com/urbd/urbd/internal/health/logbook"
 	"github.com/urbd/urbd/internal/ondisk/knowndisks"
 	"github.com/urbd/urbd/replication/disk"
@@ -34,6 +35,7 @@ func (r *resource) admitDisk(v *volume, c *control.DiskConf, b *bind.Backing) (*
 	}
 	candidate := &knowndisks.Candidate{Volume: r.knownAs(v), Minor: v.minor, Path: c.BackingDev, MetaPath: c.MetaDev,
 		Data: knowndisks.IdentityOf(c.BackingDev), Meta: knowndisks.IdentityOf(c.MetaDev), Disk: b.Data, MetaData: b.MD, HasDisk: r.n.hasDisk}
+	candidate.HalfRestored = unfinished.StampOf(r.n.cfg.VarLib, r.name(), v.number)
 	// No boot lies between a recovery and the last attach.
 	candidate.IsInFstab = r.isServing() && knowndisks.ReadMountTable(knowndisks.Fstab).Names(c.BackingDev)
 	return r.n.knownDisks.Admit(candidate)

@@ -27,6 +27,15 @@ func IsNoted(varLib, resource string) bool {
 	return stored.IsRefused(err) || file.Restore.IsUnfinished()
 }
 
+// StampOf returns the stamp of a volume's disk if the resource's file tells of an unfinished restore, and otherwise 0.
+func StampOf(varLib, resource string, volume uint32) uint64 {
+	var file record
+	if recordFile.Read(kept.Restore.Path(varLib, resource), &file) != nil || !file.Restore.IsUnfinished() {
+		return 0 // A file that cannot be used counts for any disk.
+	}
+	return file.Stamps[volume]
+}
+
 // A Path is an unfinished restore to a file or to a disk. Its Restore has no turn.
 type Path struct {
 	Target  string          `json:"target"` // The whole path, without symbolic links.

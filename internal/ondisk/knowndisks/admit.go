@@ -26,6 +26,9 @@ type Candidate struct {
 
 	IsInFstab bool // A boot mounts the data disk directly.
 
+	// HalfRestored is the stamp by which the record of an unfinished restore knows the volume's data, or 0.
+	HalfRestored uint64
+
 	// HasDisk reports whether another volume has a disk attached now. That disk is not the candidate.
 	HasDisk func(Volume) bool
 }
@@ -144,7 +147,11 @@ func (b *Book) Admit(c *Candidate) (*Admission, error) {
 	if wasAccepted && j.previous != nil { // They are the same meta data, and the record of a restore knows them by their stamp.
 		now.Stamp, wasAccepted = j.previous.Stamp, false
 	}
-	if now.Stamp == 0 || wasAccepted || stampIsShared || hasOtherData {
+	wasHalfRestored := c.HalfRestored != 0 && (own == nil || own.damage != nil || own.Stamp == c.HalfRestored)
+	switch {
+	case wasHalfRestored && (wasAccepted || hasOtherData) && !stampIsShared && !c.isNew():
+		now.Stamp = c.HalfRestored // A copy of half-restored data is half restored too, and a new stamp would hide that.
+	case now.Stamp == 0 || wasAccepted || stampIsShared || hasOtherData:
 		now.Stamp = newStamp()
 	}
 	a.Stamp, a.note = now.Stamp, now
