@@ -90,7 +90,7 @@ func refuseUnsettled(format string, args ...any) error {
 }
 
 func refuseBookmark() error {
-	return &Error{Problem: UnknownFeature, Detail: "they track changed blocks for a backup, which urbd does not continue",
+	return &Error{Problem: UnknownFeature, Detail: "changed blocks are tracked for a backup, which urbd does not continue",
 		Steps: "Bring the resource up with that DRBD, and run 'drbdadm cbt-stop RESOURCE/VOLUME'. The next backup that counts on " +
 			"the tracking has to be a full one.\nThen run 'drbdadm down RESOURCE' on this node, and after that 'urbdadm up RESOURCE'. " +
 			"Without DRBD, 'urbdadm clear-unknown-flags RESOURCE' ends the tracking."}
