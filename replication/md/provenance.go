@@ -9,9 +9,9 @@ import "slices"
 //   - MDF_PEER_BITMAP_AUTHORITATIVE: the bits stand for blocks that the peer lacks, so they decide the direction
 //     of a resync between disks with equal current UUIDs.
 //
-// Both are statements about set bits. urbd does not keep them, so it takes such a disk only if no peer's slot has a
-// set bit, and none would get one at the attach. It then clears the feature flags, as an older DRBD does, and by
-// that tells a later DRBD not to trust the notes.
+// Both are statements about set bits. urbd does not keep them, so it takes such a disk only if it needs neither:
+// see CheckSettled. It then clears the feature flags, as an older DRBD does, and by that tells a later DRBD not to
+// trust the notes.
 //
 // Each later feature flag so far also says only that its writer keeps a field up to date, and is cleared in the same
 // way. DRBD then ignores that field:
@@ -42,6 +42,10 @@ func HasProvenance(block []byte) bool {
 // CheckSettled refuses meta data for which HasProvenance is true, unless their node was stopped in order and owes no
 // block to a peer. marked returns the number of set bits in a slot. Spare slots may have any: no resync clears
 // those, so they mean the same to every version. An error is an *Error with the problem UnknownFeature.
+//
+// Among three or more nodes, a peer of our own generation may have bits too. A Secondary that is stopped while the Primary
+// writes marks its last writes toward the other Secondaries, because it has not heard whether they got them. urbd keeps
+// such bits in a cluster, and has the blocks copied unless it learns that they are equal, so it needs no note on them.
 func (sb *Superblock) CheckSettled(marked func(slot int) uint64) error {
 	if sb.Flags&(PrimaryInd|CrashedPrimary) != 0 {
 		return refuseUnsettled("the node was not stopped in order, or has not had its resync after a crash")
@@ -53,9 +57,22 @@ func (sb *Superblock) CheckSettled(marked func(slot int) uint64) error {
 		if peer.Flags&PeerFullSync != 0 {
 			return refuseUnsettled("a full resync with node-id %d is due", node)
 		}
+		if peer.BitmapUUID == 0 && sb.knownPeers() > 1 {
+			continue
+		}
 		if bits := marked(int(peer.BitmapIndex)); bits != 0 {
 			return refuseUnsettled("%d KiB are marked as out of sync with node-id %d", bits*4, node)
 		}
 	}
 	return nil
+}
+
+// knownPeers returns the number of other nodes, with or without a disk, that the superblock knows.
+func (sb *Superblock) knownPeers() (count int) {
+	for node, peer := range sb.Peers {
+		if node != int(sb.NodeID) && (peer.BitmapIndex >= 0 || peer.Flags&NodeExists != 0) {
+			count++
+		}
+	}
+	return count
 }

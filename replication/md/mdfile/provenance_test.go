@@ -64,6 +64,7 @@ func superblockAt(t *testing.T, f *File) []byte {
 
 func TestDisksOfLaterDRBD(t *testing.T) {
 	asItIs := func(*md.Superblock) {}
+	thirdDisk := func(sb *md.Superblock) { sb.Peers[2] = md.Peer{BitmapIndex: 1, Flags: md.PeerDeviceSeen} }
 	for _, c := range []struct {
 		name       string
 		features   uint64
@@ -84,6 +85,9 @@ func TestDisksOfLaterDRBD(t *testing.T) {
 		{"9.3.5", 7, 0x60, 2, asItIs, ""},
 		{"9.3.5 after a power loss", 7, 0, noSlot, func(sb *md.Superblock) { sb.Flags |= md.PrimaryInd }, "not stopped in order"},
 		{"9.3.5 with a marked block", 7, 0x60, 0, asItIs, "4 KiB are marked"},
+		{"stopped beside a Primary that writes", 7, 0x40, 0, thirdDisk, ""},
+		{"stopped beside a Primary without a disk", 7, 0x40, 0, func(sb *md.Superblock) { sb.Peers[2].Flags = md.NodeExists }, ""},
+		{"a third disk is a generation behind", 7, 0x60, 0, func(sb *md.Superblock) { thirdDisk(sb); sb.Peers[1].BitmapUUID = 0x2220 }, "4 KiB are marked"},
 		{"an ordered history", 0xf, 0x60, noSlot, asItIs, ""},
 		{"an ordered history with a marked block", 0xf, 0, 0, asItIs, "4 KiB are marked"},
 		{"a fifth feature", 0x1f, 0, noSlot, asItIs, "of which 0x10 is unknown"},
