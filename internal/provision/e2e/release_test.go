@@ -20,7 +20,7 @@ func TestAgentsOf05(t *testing.T) {
 	alpha, beta := c.Nodes[0], c.Nodes[1]
 	installAgent(beta, released)
 	for on, adm := range map[*native.Node]string{alpha: "urbdadm", beta: released + "/urbdadm"} {
-		on.Shell(adm + " init demo alpha:/dev/sdb beta:/dev/sdb --yes; " + adm + " wait-sync demo")
+		on.Shell(adm + " init demo alpha:/dev/sdb beta:/dev/sdb --overwrite alpha --overwrite beta --yes; " + adm + " wait-sync demo")
 		on.Shell(adm + " destroy demo --wipe --yes")
 		c.Each(func(n *native.Node) { n.Shell("test ! -e " + resourceFile) })
 	}
