@@ -18,7 +18,7 @@ import (
 func savedBlocks(t *testing.T, saves, reads version, notesChecksum bool) {
 	const discarded, kept = 0x11, 0x22
 	c, a, _ := two(t, native.Options{Program: saves.daemon})
-	splitBrain(t, c, discarded, kept)
+	splitBrain(t, c, saves.adm, discarded, kept)
 	file := keepSecondNode(t, c, saves.adm)
 	bothDisksHold(t, c, kept)
 
@@ -42,8 +42,8 @@ func savedBlocks(t *testing.T, saves, reads version, notesChecksum bool) {
 	}
 }
 
-// splitBrain has the nodes of a pair fill their first block while they are apart, and then meet.
-func splitBrain(t *testing.T, c *native.Cluster, fills ...byte) {
+// splitBrain has the nodes of a pair fill their first block while they are apart, and then meet. adm fits their daemons.
+func splitBrain(t *testing.T, c *native.Cluster, adm string, fills ...byte) {
 	a, b := c.Nodes[0], c.Nodes[1]
 	everywhere(c, "disconnect", r0)
 	for i, n := range c.Nodes {
@@ -55,7 +55,7 @@ func splitBrain(t *testing.T, c *native.Cluster, fills ...byte) {
 	}
 	everywhere(c, "connect", r0)
 	lab.Eventually(t, time.Minute, "the split brain", func() error {
-		if report := a.Run("urbdadm", "split-brain", r0); !strings.Contains(report, "r0: split brain.") {
+		if report := a.Run(adm, "split-brain", r0); !strings.Contains(report, "r0: split brain.") {
 			_, _ = b.Try("urbdadm", "connect", r0) // It may have found the split brain first, and hung up.
 			return fmt.Errorf("%s", report)
 		}
