@@ -215,7 +215,7 @@ func refusedPeer(t *testing.T, commit string) {
 	b.Program = thisVersion
 	b.Boot()
 	lab.Eventually(t, time.Minute, "the refusal of the peer", func() error {
-		if text := strings.Join(strings.Fields(healthText(b)), " "); !strings.Contains(text, "0.4") {
+		if text := strings.Join(strings.Fields(healthText(b)), " "); !strings.Contains(text, "the peer"+tooOld) {
 			return fmt.Errorf("%s", text)
 		}
 		return nil
