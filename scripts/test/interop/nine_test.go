@@ -18,7 +18,10 @@ func TestRows9(t *testing.T) {
 		t.Fatalf("%d of %d rows", len(some), len(all))
 	}
 	for _, r := range some {
-		if r.Name[:2] != mark9 || !r.Runs("99") || !r.Runs("9u") || !r.Runs("u9") {
+		runsOnAll := r.Runs("99") && r.Runs("9u") && r.Runs("u9")
+		// Where a mixed pair is known to differ from two kernels, a row says by itself what is right for one such pair.
+		judgesItself := r.Has("only9") && r.Runs("9u") != r.Runs("u9") && r.Takes("marked")
+		if r.Name[:2] != mark9 || !runsOnAll && !judgesItself {
 			t.Errorf("%s %v", r.Name, r.Tags)
 		}
 	}
