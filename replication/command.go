@@ -133,9 +133,10 @@ type Command struct {
 	Unstored    bool   // For CmdVoteStored: the vote could not be stored.
 	OfSightings bool   // For CmdVoteStored: as in the StoreVote.
 
-	Openers Openers // For CmdOpeners.
-	Users   Users
-	Failed  int // For CmdAdmit: how many requests the core has failed. The core sets it before it replies.
+	Openers   Openers // For CmdOpeners.
+	Users     Users
+	Staleness Staleness
+	Failed    int // For CmdAdmit: how many requests the core has failed. The core sets it before it replies.
 }
 
 // dds returns the flags of a resize as P_SIZES carries them.
@@ -223,8 +224,8 @@ type Users uint8
 const (
 	// UsersSeen says that a volume may be open for somebody who could have left dirty pages, even without any request.
 	UsersSeen Users = iota
-	// UsersStale says that the previous core had stale users.
-	UsersStale
+	// UsersInherited says that the previous core may have left users, which it judged as Command.Staleness says.
+	UsersInherited
 	// UsersReplaced says that all users have gone, and that new ones have come who know nothing yet.
 	UsersReplaced
 )

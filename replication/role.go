@@ -302,7 +302,7 @@ func (c *Core) checkPromotion(m *promotion) state.RV {
 	if rv.OK() && c.joiningPrimary() != nil {
 		rv = state.SSTwoPrimaries
 	}
-	if rv.OK() && c.hasStaleUsers() {
+	if rv.OK() && c.staleness() != NotStale {
 		rv = state.SSDeviceInUse
 	}
 	if rv.OK() && m.cmd.Auto {

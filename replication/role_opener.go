@@ -17,7 +17,7 @@ func (d *Device) admitOnSecondary(r *Request) bool {
 	switch {
 	case r.op == OpFlush: // Nothing has been written, so there is nothing to flush.
 		c.finish(r)
-	case r.op == OpRead && c.reading && c.mayRead().OK() && (r.isAdmitted || !c.users.areStale):
+	case r.op == OpRead && c.reading && c.mayRead().OK() && (r.isAdmitted || c.users.staleness == NotStale):
 		// Beside stale users the shell is asked about each read, because it may be that of a new mount.
 		if !d.confirmRead(r) {
 			return false
@@ -47,7 +47,7 @@ func (d *Device) answerKnock(cmd *Command) {
 			cmd.Failed++
 			return false
 		})
-	} else if c.users.areStale {
+	} else if c.users.staleness != NotStale {
 		d.door.filter(c, func(r *Request) bool {
 			r.isAdmitted = true
 			return true
@@ -210,7 +210,7 @@ func (c *Core) mayWrite() state.RV {
 	if _, rv := c.states().MayPromote(false, false); !rv.OK() {
 		return rv
 	}
-	if c.hasStaleUsers() {
+	if c.staleness() != NotStale {
 		return state.SSDeviceInUse
 	}
 	return c.mayGoOn(toWrite)

@@ -11,9 +11,20 @@ import "github.com/urbd/urbd/replication/state"
 // secondaryUsers is what the core knows of the applications that have a volume of a Secondary open. The zero value says that
 // there are none.
 type secondaryUsers struct {
-	exist    bool
-	areStale bool
+	exist     bool
+	staleness Staleness
 }
+
+// Staleness says whether another node has written since the users of a Secondary came. The journal stores these numbers.
+type Staleness uint8
+
+const (
+	NotStale Staleness = iota
+	// MaybeStale says that this node cannot know. It is not promoted, but its users go on reading.
+	MaybeStale
+	// Stale says that another node has been Primary. A file system cannot go on reading then.
+	Stale
+)
 
 // shownData names the data that applications get from a volume of a Secondary.
 type shownData struct {
@@ -37,14 +48,20 @@ func (d *Device) shownData() shownData {
 	return shownData{}
 }
 
-// hasChangedBelowUsers reports whether the volume may have other data than its users began with.
+// staleness judges the data that the users of the volume began with.
 //
 // A write that this node misses begins a generation, if this node has a good disk. Nobody begins one for a node that reads
-// from a peer, so such a node has to assume a write when it loses that peer. The resync after the crash of a Primary
-// changes a disk within one generation.
-func (d *Device) hasChangedBelowUsers() bool {
-	then, now := d.usersData, d.shownData()
-	return now.gen != then.gen || !then.isFromPeer && d.syncing()
+// from a peer, so such a node has to allow for a write when it loses that peer. The resync after the crash of a Primary
+// may change a disk within one generation.
+func (d *Device) staleness() Staleness {
+	switch then, now := d.usersData, d.shownData(); {
+	case !d.hasUsers:
+	case now.gen != then.gen && now.gen != 0 && then.gen != 0:
+		return Stale
+	case now.gen != then.gen, !then.isFromPeer && d.syncing():
+		return MaybeStale
+	}
+	return NotStale
 }
 
 // hasSolePrimaryPeer reports whether a connected peer is Primary, and may be the only one. Applications that run under
@@ -58,16 +75,19 @@ func (c *Core) hasSolePrimaryPeer() bool {
 	return false
 }
 
-// hasStaleUsers reports whether another node may have written since the present users of this Secondary came.
-func (c *Core) hasStaleUsers() bool {
+// staleness judges the present users of this Secondary.
+func (c *Core) staleness() Staleness {
 	if !c.users.exist || c.inUse() {
-		return false
+		return NotStale
 	}
-	isStale := c.users.areStale || c.hasSolePrimaryPeer()
+	if c.hasSolePrimaryPeer() {
+		return Stale
+	}
+	worst := c.users.staleness
 	for _, d := range c.vols {
-		isStale = isStale || d.hasUsers && d.hasChangedBelowUsers()
+		worst = max(worst, d.staleness())
 	}
-	return isStale
+	return worst
 }
 
 // noteUsers remembers the present data, unless users are known already.
@@ -95,7 +115,7 @@ func (c *Core) followUsers() {
 			d.hasUsers, d.usersData = true, d.shownData()
 		}
 	}
-	c.users.areStale = c.hasStaleUsers()
+	c.users.staleness = c.staleness()
 }
 
 // onUsers takes what the shell has found out about the users.
@@ -105,9 +125,9 @@ func (c *Core) onUsers(cmd *Command) {
 		if !c.hasSolePrimaryPeer() { // Beside a Primary a new user gets no data, and can leave none.
 			c.noteUsers()
 		}
-	case UsersStale:
+	case UsersInherited:
 		c.noteUsers()
-		c.users.areStale = c.users.exist
+		c.users.staleness = cmd.Staleness
 	case UsersReplaced:
 		c.users = secondaryUsers{}
 		if !c.hasSolePrimaryPeer() {

@@ -22,21 +22,21 @@ import (
 // Status is a snapshot of a core, for status, events and metrics. It shares
 // nothing with the core.
 type Status struct {
-	Name          string
-	NodeID        uint8
-	Role          state.Role
-	SuspUser      bool
-	SuspNoData    bool
-	SuspFencing   bool
-	SuspQuorum    bool
-	FailIO        bool     // Requests fail, from secondary --force until the next promotion.
-	Cluster       bool     // The resource runs the rules of a cluster and not those of a pair.
-	MayRead       state.RV // The answer that an open for reading would get.
-	MayWrite      state.RV // The answer that an open for writing would get, unless a peer objects.
-	HasUsers      bool     // Applications may have a volume of this Secondary open, and remember its data.
-	HasStaleUsers bool     // Another node may have written since they came, so this node is not promoted.
-	Devices       []DeviceStatus
-	Conns         []ConnStatus
+	Name        string
+	NodeID      uint8
+	Role        state.Role
+	SuspUser    bool
+	SuspNoData  bool
+	SuspFencing bool
+	SuspQuorum  bool
+	FailIO      bool      // Requests fail, from secondary --force until the next promotion.
+	Cluster     bool      // The resource runs the rules of a cluster and not those of a pair.
+	MayRead     state.RV  // The answer that an open for reading would get.
+	MayWrite    state.RV  // The answer that an open for writing would get, unless a peer objects.
+	HasUsers    bool      // Applications may have a volume of this Secondary open, and remember its data.
+	Staleness   Staleness // This node is promoted only if its users are NotStale.
+	Devices     []DeviceStatus
+	Conns       []ConnStatus
 
 	PeerWroteAt  int64 // When a peer last wrote, in the time of Event.Now, or 0. Writes under allow-two-primaries do not count.
 	PeerWroteAgo int64 // How many ns ago that was. The shell fills this in.
@@ -151,7 +151,7 @@ type VerifyOutcome struct {
 // Status returns a snapshot.
 func (c *Core) Status() *Status {
 	s := &Status{Name: c.cfg.Name, NodeID: c.cfg.NodeID, Cluster: c.isCluster(), MayRead: c.mayRead(), MayWrite: c.mayWrite()}
-	s.HasUsers, s.HasStaleUsers, s.PeerWroteAt = c.users.exist, c.hasStaleUsers(), c.peerWroteAt
+	s.HasUsers, s.Staleness, s.PeerWroteAt = c.users.exist, c.staleness(), c.peerWroteAt
 	s.show(c.object())
 	for _, d := range c.vols {
 		s.Devices = append(s.Devices, d.status())

@@ -43,7 +43,28 @@ func (h *hold) users() report {
 		return refusal(holders, nil)
 	}
 	unknown, err := claimants(h.path)
+	if err == nil && len(unknown) == 0 {
+		unknown, err = unwrittenPages(h.path)
+	}
 	return refusal(append(holders, unknown...), err)
+}
+
+// unwrittenPages returns a holder if the page cache of the disk at path has something to write. A program leaves such pages
+// behind if its close is not the last one.
+func unwrittenPages(path string) ([]Holder, error) {
+	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return nil, fmt.Errorf("open %s: %w", path, err)
+	}
+	defer unix.Close(fd)
+	var cache unix.Cachestat_t
+	if err := unix.Cachestat(uint(fd), &unix.CachestatRange{}, &cache, 0); err != nil {
+		return nil, fmt.Errorf("page cache of %s: %w", path, err)
+	}
+	if cache.Dirty+cache.Writeback == 0 {
+		return nil, nil
+	}
+	return []Holder{{Comm: "?", How: "a user whose writes are still in the page cache"}}, nil
 }
 
 // claimants returns unknownHolder if somebody has claimed the disk at path. A file system that is still being

@@ -109,10 +109,11 @@ func (r *resource) admitRequest(v *volume, write bool) error {
 		_ = r.releaseStaleUsers(r.life) // If they are still there, the read is refused below.
 	}
 	use, s := r.n.uses([]*resource{r})[v.minor], r.status()
-	if !write && s.HasStaleUsers && s.MayRead.OK() {
+	if !write && s.Staleness != replication.NotStale && s.MayRead.OK() {
 		// A program gets the new data. A file system would mix them with the old ones in its caches, and a new mount
 		// would share those caches.
-		if users := r.n.tracker(); mount != 0 || users != nil && users.HasFileSystem(int(v.minor)) {
+		users := r.n.tracker()
+		if mount != 0 || s.Staleness == replication.Stale && users != nil && users.HasFileSystem(int(v.minor)) {
 			return r.refuseOpen(who, false, control.Code(genl.SSDeviceInUse))
 		}
 		return r.open(r.life, v.minor, false, who, 0)

@@ -19,7 +19,7 @@ func (r *resource) record() journal.Record {
 	defer r.mu.Unlock()
 	role := r.journalledRole()
 	k := journal.Record{BootID: procfs.BootID(), Name: r.name(), Opts: r.opts, Suspend: r.suspended, Votes: r.n.keepsVotes(), TellsUnset: true,
-		Primary: role.primary(), Opened: role == openedPrimary, Forced: role == forcedSecondary, StaleUsers: r.hasStaleUsers.Load()}
+		Primary: role.primary(), Opened: role == openedPrimary, Forced: role == forcedSecondary, Staleness: uint8(r.staleness)}
 	for _, v := range r.volumes {
 		x := journal.Volume{Number: v.number, Minor: v.minor, Conf: v.conf, Disk: v.disk, Tag: v.tag, Exposed: v.exposed,
 			LeftBehind: v.comeback.disk, Hangs: v.comeback.hangs, HungAt: v.comeback.hungAt, BlindUntil: r.refusedIO.blindUntil[v.number]}
@@ -49,7 +49,7 @@ func (c *connection) record() journal.Connection {
 
 func (r *resource) load(k journal.Record) {
 	r.opts, r.role, r.suspended = k.Opts, recordedRole(&k), k.Suspend
-	r.hasStaleUsers.Store(k.StaleUsers)
+	r.staleness = replication.Staleness(k.Staleness)
 	if !k.TellsUnset && r.opts.QuorumIsUnset() && r.n.cfg.WritesQuorumOff != nil {
 		r.opts.QuorumOffSet = r.n.cfg.WritesQuorumOff(k.Name)
 	}

@@ -45,11 +45,10 @@ type resource struct {
 
 	leaveOnce func() error // It is leaveToNextDaemon. A second call waits for the first.
 
-	roleMu        sync.Mutex    // It is held while the role changes; see withRoleLock.
-	isUnseen      atomic.Bool   // Recover is rebuilding the resource, and nothing of it is published meanwhile.
-	reading       atomic.Bool   // The core has been told that applications read.
-	hasStaleUsers atomic.Bool   // What the journal has of Status.HasStaleUsers.
-	openCount     atomic.Uint64 // How many attempts to open have been seen.
+	roleMu    sync.Mutex    // It is held while the role changes; see withRoleLock.
+	isUnseen  atomic.Bool   // Recover is rebuilding the resource, and nothing of it is published meanwhile.
+	reading   atomic.Bool   // The core has been told that applications read.
+	openCount atomic.Uint64 // How many attempts to open have been seen.
 
 	reconcileDue         chan struct{}       // It wakes reconcileLoop.
 	awaitsClose          atomic.Bool         // The openWatcher is to wake reconcileLoop when no device is open.
@@ -93,6 +92,7 @@ type resource struct {
 	tls              [maxNodes]tlsState     // It is indexed by node-id.
 
 	verifies      unfinishedVerifies
+	staleness     replication.Staleness // What the journal has of Status.Staleness.
 	refusedIO     refusedIO
 	accessChanged chan struct{} // It is closed and replaced when the accessState of a device changes.
 

@@ -49,7 +49,14 @@ func (r *resource) mayHaveDirtyPages(s *replication.Status) bool {
 // journalStaleUsers keeps the core's verdict for the next daemon. A core that is being rebuilt may not have heard the last
 // verdict yet, so it can only make users stale.
 func (r *resource) journalStaleUsers(s *replication.Status) {
-	if (s.HasStaleUsers || r.isServing()) && r.hasStaleUsers.Swap(s.HasStaleUsers) != s.HasStaleUsers {
+	isServing := r.isServing()
+	r.mu.Lock()
+	isNews := s.Staleness > r.staleness || s.Staleness < r.staleness && isServing
+	if isNews {
+		r.staleness = s.Staleness
+	}
+	r.mu.Unlock()
+	if isNews {
 		r.journalWithoutTurn()
 	}
 }
@@ -57,19 +64,18 @@ func (r *resource) journalStaleUsers(s *replication.Status) {
 // inheritUsers tells the new core of a Secondary that its devices may have stayed open while no daemon served them.
 // The kernel cannot be asked before they are served again, and by then the peers may have changed the data.
 func (r *resource) inheritUsers(ctx context.Context) {
-	news := &replication.Command{Kind: replication.CmdUsers, Users: replication.UsersSeen}
-	if r.hasStaleUsers.Load() {
-		news.Users = replication.UsersStale
-	} else if r.whyOpensFail() != "" || !r.hasDevice() {
-		return
+	r.mu.Lock()
+	staleness := r.staleness
+	r.mu.Unlock()
+	if staleness != replication.NotStale || r.whyOpensFail() == "" && r.hasDevice() {
+		r.command(ctx, &replication.Command{Kind: replication.CmdUsers, Users: replication.UsersInherited, Staleness: staleness})
 	}
-	r.command(ctx, news)
 }
 
 // releaseStaleUsers tells the core if its stale users have gone. Otherwise it returns a *ublk.BusyError that names them.
 // It is for somebody who comes so soon after the last close that followLastClose has not seen it.
 func (r *resource) releaseStaleUsers(ctx context.Context) error {
-	if !r.status().HasStaleUsers {
+	if r.status().Staleness == replication.NotStale {
 		return nil
 	}
 	driver, err := r.n.ensureDriver(ctx)
@@ -115,7 +121,7 @@ func (r *resource) checkNoOldUser(ctx context.Context, driver frontend.Driver, v
 	return inUse
 }
 
-const staleUsersMessage = "another node has written while a volume stayed open here, and a write of its users could undo that: " +
+const staleUsersMessage = "another node may have written while a volume stayed open here, and a write of its users could undo that: " +
 	"close or unmount the volumes first"
 
 // refuseForStaleUsers returns the reply to a promotion that releaseStaleUsers has answered with err.
@@ -196,7 +202,7 @@ func (r *resource) addUserFacts(f *genl.ResourceFacts, s *replication.Status) {
 	switch {
 	case s.FailIO:
 		f.ThrownOutUsers = fitNetlink(r.describeThrownOutUsers())
-	case s.HasStaleUsers:
+	case s.Staleness != replication.NotStale:
 		f.StaleUsers = fitNetlink(r.describeUsers())
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/controltest"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/transport/tcp/tcptest"
 	"github.com/urbd/urbd/ublk"
 )
@@ -183,7 +184,7 @@ func TestStaleUserOfAddedVolume(t *testing.T) {
 	b.addAbsentClient()
 	a.keepOpen(200)
 	noError(t, a.live(200).queue.Read(0, make([]byte, 4096)))
-	if a.find("r").status().HasStaleUsers {
+	if a.find("r").status().Staleness != replication.NotStale {
 		t.Fatal("the new volume has made the users stale")
 	}
 
@@ -217,7 +218,7 @@ func TestStaleUserOutlastsTwoDaemons(t *testing.T) {
 	}
 	a.stop()
 	a.restart()
-	if !a.find("r").status().HasStaleUsers {
+	if a.find("r").status().Staleness == replication.NotStale {
 		t.Error("the users are not stale any more")
 	}
 }
@@ -251,7 +252,7 @@ func TestStaleClient(t *testing.T) {
 	b.writeAlone(101)
 	a.await("the peer", bothSecondary)
 	said, err := exec.Command("qemu-io", "-f", "raw", "-c", "write 0 4k", "nbd+unix:///"+socket).CombinedOutput()
-	if err == nil || !bytes.Contains(said, []byte("another node has written")) || !bytes.Contains(said, []byte("opened by qemu-io")) {
+	if err == nil || !bytes.Contains(said, []byte("another node may have written")) || !bytes.Contains(said, []byte("opened by qemu-io")) {
 		t.Errorf("a writer beside the stale client: %v, %s", err, said)
 	}
 	noError(t, commands.Close(), reader.Wait())

@@ -55,8 +55,8 @@ func (j *judge) service() {
 		j.add(f)
 	}
 	if who := r.Facts.StaleUsers; who != "" {
-		f := Finding{Kind: IOFails, Level: Warning, Reason: sentence("Another node has written while a volume stayed open on this Secondary: " + who),
-			Doing: "The daemon does not promote this node, because a write of those users could undo what the other node has written.",
+		f := Finding{Kind: IOFails, Level: Warning, Reason: sentence("Another node may have written while a volume stayed open on this Secondary: " + who),
+			Doing: "The daemon does not promote this node, because a write of those users could undo the other node's writes.",
 			Risk:  "This node cannot take over, and those users keep every other node from being promoted."}
 		f.Advise("Stop those programs on " + j.Node + ", and unmount the volumes.")
 		j.add(f)

@@ -17,16 +17,16 @@ import (
 // configured, the role, and the identity of its block devices. It is stored as JSON, so the names of
 // its fields must not change.
 type Record struct {
-	BootID     string
-	Name       string
-	Becomes    string `json:",omitempty"` // The new name during a rename. It counts once the file has that name.
-	Opts       control.ResourceOpts
-	Primary    bool
-	Opened     bool `json:",omitempty"` // The node is Primary through auto-promote.
-	Forced     bool `json:",omitempty"` // The node is Secondary through secondary --force.
-	StaleUsers bool `json:",omitempty"` // Another node has written while a device of this Secondary stayed open.
-	Suspend    bool `json:",omitempty"` // suspend-io is in force.
-	Votes      bool `json:",omitempty"` // The daemon keeps votes. An older daemon leaves this out.
+	BootID    string
+	Name      string
+	Becomes   string `json:",omitempty"` // The new name during a rename. It counts once the file has that name.
+	Opts      control.ResourceOpts
+	Primary   bool
+	Opened    bool  `json:",omitempty"` // The node is Primary through auto-promote.
+	Forced    bool  `json:",omitempty"` // The node is Secondary through secondary --force.
+	Staleness uint8 `json:",omitempty"` // The replication.Staleness of the users of a Secondary.
+	Suspend   bool  `json:",omitempty"` // suspend-io is in force.
+	Votes     bool  `json:",omitempty"` // The daemon keeps votes. An older daemon leaves this out.
 	// TellsUnset says that the daemon tells an option that is left out from one that is written down with DRBD's default.
 	// urbd 0.4 does not.
 	TellsUnset bool `json:",omitempty"`

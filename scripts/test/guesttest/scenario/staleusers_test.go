@@ -144,3 +144,20 @@ func TestOpen_EarlyOpener(t *testing.T) {
 	}
 	c.a.Run("dd", "if=/dev/urandom", "of="+c.a.dev(0), "bs=4k", "count=1", "conv=fsync", "status=none")
 }
+
+// A node without a disk cannot know what it has missed while it had no daemon. That must not cost a read-only mount its reads.
+func TestOpen_DisklessReaderOutlastsItsDaemon(t *testing.T) {
+	c := newPair(t, resource{modules: []string{"ext4"}, sizeMB: 16})
+	c.atRest()
+	c.b.Shell("mkfs.ext4 -q " + c.b.dev(0) + "; mkdir -p /mnt; mount " + c.b.dev(0) + " /mnt; mkdir /mnt/dir; echo text >/mnt/dir/file; umount /mnt")
+	c.atRest()
+	c.a.adm("detach", "r0")
+	c.a.Shell("mkdir -p /mnt; mount -o ro " + c.a.dev(0) + " /mnt")
+	c.a.daemon.Kill()
+	c.a.start()
+	c.a.await("the peer's disk", func(s *status) bool { return s.each(func(v *volume) bool { return v.Repl == "Established" }) })
+	c.a.Run("grep", "-q", "text", "/mnt/dir/file")
+	c.a.isNotPromoted("mounted on /mnt")
+	c.a.Shell("umount /mnt; mount " + c.a.dev(0) + " /mnt; echo more >>/mnt/dir/file; umount /mnt")
+	c.a.is("Secondary")
+}
