@@ -80,9 +80,6 @@ func (d *Dir) Open(name string) (*File, error) { return d.open(name, os.O_RDONLY
 // Edit opens a file for reading and writing.
 func (d *Dir) Edit(name string) (*File, error) { return d.open(name, os.O_RDWR) }
 
-// EditOrCreate is like Edit, and makes the file if it is not there.
-func (d *Dir) EditOrCreate(name string) (*File, error) { return d.open(name, os.O_RDWR|os.O_CREATE) }
-
 // Create makes a file that must not exist yet.
 func (d *Dir) Create(name string) (f *File, err error) {
 	err = d.change(Change{Op: Create, Name: name}, func() (err error) {

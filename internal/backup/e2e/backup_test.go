@@ -104,11 +104,10 @@ func TestBackup_Refusals(t *testing.T) {
 	adm(t, beta, "", "backup --check r1 "+folder, 5)
 	adm(t, beta, "", "backup --check "+folder+" --state 9", 1, "no state")
 
-	lock, err := os.OpenFile(folder+"/lock", os.O_RDWR, 0)
-	check(t, err)
-	check(t, unix.FcntlFlock(lock.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_WRLCK}))
+	lease := folder + "/sender-elsewhere-0"
+	check(t, os.WriteFile(lease, nil, 0o600))
 	adm(t, beta, "", "backup r0 "+folder, 3, "another sender")
-	check(t, lock.Close())
+	check(t, os.Remove(lease))
 
 	beta.Cut()
 	beta.Await("no quorum", func(s *native.Status) bool { return s.Quorum["0"] == "no" })

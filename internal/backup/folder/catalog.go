@@ -20,12 +20,12 @@ import (
 
 const (
 	// A program refuses a folder of a later format than it knows. The two formats differ only in that. Every catalog is
-	// written in the second, which refuses 0.4: that release would remove states that are needed.
+	// written in the second, so that no release which knows only the first removes states that are needed.
 	plainFormat   = 1
 	guardedFormat = 2
 
 	catalogFile = "catalog.json"
-	lockFile    = "lock"
+	lockFile    = "lock" // Earlier releases have left it. It means nothing.
 	layersDir   = "layers"
 	// reserveFile takes room that is given up when a full folder needs its next catalog.
 	reserveFile = "reserve"

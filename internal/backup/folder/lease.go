@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	mathrand "math/rand/v2"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -22,7 +23,6 @@ type lease struct {
 	dir  *confined.Dir
 	name string
 	file *confined.File // It is locked, which shows within its confined.Dir.LockScope that its process lives.
-	lock *confined.File // It keeps a sender of 0.4 out.
 
 	mu      sync.Mutex
 	renewed time.Time
@@ -40,7 +40,6 @@ var leaseName = pattern.Lazy(`^sender-([0-9a-z]+)-[0-9A-Z]+$`)
 
 var (
 	errTaken   = fmt.Errorf("%w. Wait until that backup has ended", ErrBusy)
-	errLocked  = fmt.Errorf("%w", errTaken) // The other one has no lease, and so is of 0.4.
 	errEvicted = fmt.Errorf("%w, because this one has made no progress for %v. Repeat the command", ErrBusy, leaseTerm)
 )
 
@@ -85,14 +84,6 @@ func (l *lease) contend(scope string) error {
 	if err := l.evict(rivals); err != nil {
 		return err
 	}
-	if l.lock, err = l.dir.EditOrCreate(lockFile); err != nil {
-		return err
-	}
-	if isLocked, err := l.lock.TryLock(true); err != nil {
-		return err
-	} else if !isLocked {
-		return errLocked
-	}
 	if err = l.renew(); err == errEvicted {
 		return errTaken
 	}
@@ -101,18 +92,12 @@ func (l *lease) contend(scope string) error {
 
 // evict removes the leases of others, unless one is at work.
 func (l *lease) evict(rivals []rival) error {
+	if slices.ContainsFunc(rivals, rival.isAtWork) {
+		return errTaken
+	}
 	mayWake := false
 	for _, r := range rivals {
-		if r.isAtWork() {
-			return errTaken
-		}
-	}
-	for _, r := range rivals {
-		if mayWake = mayWake || !r.isDead; r.isLocked {
-			if err := l.dir.Remove(lockFile); err != nil {
-				return err
-			}
-		}
+		mayWake = mayWake || !r.isDead
 		if err := l.dir.Remove(r.name); err != nil {
 			return err
 		}
@@ -125,8 +110,8 @@ func (l *lease) evict(rivals []rival) error {
 
 // A rival is the lease of another Writer.
 type rival struct {
-	name                     string
-	isLocked, isDead, isIdle bool
+	name           string
+	isDead, isIdle bool
 }
 
 func (r rival) isAtWork() bool { return !r.isDead && !r.isIdle }
@@ -154,7 +139,7 @@ func findRivals(dir *confined.Dir, scope, own string, now time.Time) (rivals []r
 		} else if err != nil {
 			return nil, err
 		}
-		rivals = append(rivals, rival{name, isLocked, !isLocked && match[1] == scope, now.Sub(info.ModTime()).Abs() > leaseTerm})
+		rivals = append(rivals, rival{name, !isLocked && match[1] == scope, now.Sub(info.ModTime()).Abs() > leaseTerm})
 	}
 	return rivals, nil
 }
@@ -165,17 +150,7 @@ func isGone(err error) bool { return errors.Is(err, fs.ErrNotExist) || errors.Is
 func hasSender(dir *confined.Dir) bool {
 	scope, _ := dir.LockScope() // Without one, no rival counts as dead.
 	rivals, _ := findRivals(dir, scope, "", time.Now())
-	for _, r := range rivals {
-		if r.isAtWork() {
-			return true
-		}
-	}
-	lock, err := dir.Open(lockFile)
-	if err != nil {
-		return false
-	}
-	defer lock.Close()
-	return len(rivals) == 0 && lock.IsLocked()
+	return slices.ContainsFunc(rivals, rival.isAtWork)
 }
 
 // renew fails if the folder has been taken away.
@@ -197,9 +172,6 @@ func (l *lease) renew() error {
 
 func (l *lease) release() {
 	l.dir.Guard = nil
-	if l.lock != nil {
-		l.lock.Close()
-	}
 	if l.file != nil {
 		l.file.Close()           // NFS would keep an open file under another name.
 		_ = l.dir.Remove(l.name) // If it stays, it is dead or becomes idle.

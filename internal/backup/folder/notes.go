@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
-	"time"
 
 	"github.com/urbd/urbd/internal/backup/confined"
 	"github.com/urbd/urbd/internal/pattern"
@@ -134,15 +133,6 @@ func hold(dir *confined.Dir, s State, holder string) error {
 	if err == nil {
 		_, err = chooseIn(dir, s.Name())
 	}
-	if err == nil {
-		err = settleFormat(dir)
-	}
-	for tries := 0; err == errLocked && tries < 50; tries++ {
-		time.Sleep(100 * time.Millisecond)
-		if _, err = chooseIn(dir, s.Name()); err == nil {
-			err = settleFormat(dir)
-		}
-	}
 	if err != nil && !slices.Contains(s.Holds, holder) {
 		_ = dir.Remove(holdName(&s, holder)) // A hold too many harms nothing.
 	}
@@ -159,24 +149,4 @@ func release(dir *confined.Dir, s State, holder string) error {
 		}
 	}
 	return dir.Sync(".")
-}
-
-// settleFormat guards a catalog that an earlier release has written, for the sake of its notes.
-// If a Writer has the folder, that one does it when it ends.
-func settleFormat(dir *confined.Dir) error {
-	c, err := readCatalog(dir)
-	if err != nil || c.Format == guardedFormat {
-		return err
-	}
-	l, err := takeLease(dir)
-	if err == errTaken {
-		return nil
-	} else if err != nil {
-		return err
-	}
-	defer l.release()
-	if c, err = readCatalog(dir); err != nil {
-		return err
-	}
-	return c.write(dir)
 }

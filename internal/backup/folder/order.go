@@ -66,9 +66,7 @@ func Do(ctx context.Context, base, path string, o Order, progress Progress) (out
 	case Release:
 		err = release(dir, out.State, o.Holder)
 	case Suspect:
-		if err = makeNote(dir, suspectName(&out.State)); err == nil {
-			_ = settleFormat(dir) // The note is what counts.
-		}
+		err = makeNote(dir, suspectName(&out.State))
 	case Tend:
 		err = tend(ctx, dir, o.Care, progress)
 	case Repair:

@@ -432,6 +432,5 @@ func (w *Writer) Close() (err error) {
 	w.volume, w.request, w.isSpent = nil, nil, true
 	_ = fillReserve(w.dir) // The next state is not begun without it.
 	w.lease.release()
-	_ = settleFormat(w.dir) // Whoever has the folder now does that too.
 	return err
 }

@@ -141,12 +141,10 @@ func TestNothingIsWrittenOutside(t *testing.T) {
 	if err := serveAll(t, base, whole); err != nil {
 		t.Error(err)
 	}
-	for _, name := range []string{"layers", "lock"} {
-		dir := t.TempDir()
-		err := errors.Join(serveAll(t, dir, opened), os.Remove(dir+"/r0/"+name), os.Symlink(map[string]string{"layers": outside, "lock": outside + "/lock"}[name], dir+"/r0/"+name))
-		if err != nil || serveAll(t, dir, whole) == nil {
-			t.Errorf("a link in the place of %s is followed (%v)", name, err)
-		}
+	dir := t.TempDir()
+	err = errors.Join(serveAll(t, dir, opened), os.Remove(dir+"/r0/layers"), os.Symlink(outside, dir+"/r0/layers"))
+	if err != nil || serveAll(t, dir, whole) == nil {
+		t.Errorf("a link in the place of layers is followed (%v)", err)
 	}
 	if left, _ := filepath.Glob(top + "/[^b]*/*"); len(left) > 0 {
 		t.Errorf("these files are outside: %v", left)
