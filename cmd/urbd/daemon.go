@@ -86,7 +86,7 @@ func run(o options, from *predecessor) error {
 // or, with an heir, when one is ready. Block devices stay then, and wait.
 func (d *daemon) serve(ctx context.Context, from *predecessor) (*successor, error) {
 	n, err := node.New(node.Config{RunDir: d.o.runDir, VarLib: folders.VarLib, Sockets: "/etc/urbd-nbd.conf", Self: d.self, Adm: usermodeHelper(d.self, d.log), Log: d.log, Logbook: d.book, Crashed: d.crashed,
-		WritesQuorumOff: quorumOffInFiles(d.log), LocalFlush: os.Getenv(localFlush) == "1", MaxResyncs: maxResyncs(d.log), SumCache: sumCache(d.log), BlockDevicesOnly: os.Getenv("URBD_BLOCK_DEVICES_ONLY") == "1"})
+		LocalFlush: os.Getenv(localFlush) == "1", MaxResyncs: maxResyncs(d.log), SumCache: sumCache(d.log), BlockDevicesOnly: os.Getenv("URBD_BLOCK_DEVICES_ONLY") == "1"})
 	d.crashed = false // what comes back to us in another term left it as planned
 	if err != nil {
 		return nil, err

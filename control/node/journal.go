@@ -35,8 +35,7 @@ func (r *resource) record() journal.Record {
 }
 
 // record returns a copy of what the journal keeps of a connection. The paths of an encrypted connection go
-// into a field that daemons without TLS do not know, because those would connect in clear after a
-// downgrade.
+// into fields of their own, where release 0.5 expects them.
 func (c *connection) record() journal.Connection {
 	k := journal.Connection{Peer: c.peer, Net: c.net, Paths: slices.Clone(c.paths), PDs: maps.Clone(c.peerDeviceConfs), Connect: c.wanted, Absent: c.absentAt, AnySecret: c.anySecret}
 	if c.net.TLS {
@@ -50,9 +49,6 @@ func (c *connection) record() journal.Connection {
 func (r *resource) load(k journal.Record) {
 	r.opts, r.role, r.suspended = k.Opts, recordedRole(&k), k.Suspend
 	r.staleness = replication.Staleness(k.Staleness)
-	if !k.TellsUnset && r.opts.QuorumIsUnset() && r.n.cfg.WritesQuorumOff != nil {
-		r.opts.QuorumOffSet = r.n.cfg.WritesQuorumOff(k.Name)
-	}
 	r.predecessorKeptNoVotes = !k.Votes
 	for _, v := range k.Volumes {
 		nv := &volume{number: v.Number, minor: v.Minor, conf: v.Conf, disk: v.Disk, tag: v.Tag, exposed: v.Exposed,
@@ -68,14 +64,8 @@ func (r *resource) load(k journal.Record) {
 		if c.PDs == nil {
 			c.PDs = map[uint32]control.PeerDeviceConf{}
 		}
-		if c.Paths == nil {
-			c.Paths = slices.Concat(c.TLSPaths, c.EncryptedPaths)
-		} else if c.Net.TLS { // A version without TLS has accepted the option, and ignored it.
-			c.Net.TLS = false
-			r.log.Error().EmbedObject(r.peerFields(c.Peer)).Msg("the daemon before this one had no TLS: the connection goes on in clear, as it did under 'tls yes'. Run adjust on both nodes")
-		}
-		r.conns = append(r.conns, &connection{peer: c.Peer, net: c.Net, paths: c.Paths, peerDeviceConfs: c.PDs, wanted: c.Connect, absentAt: c.Absent,
-			anySecret: c.AnySecret || !k.TellsUnset && hasUncheckedSecret(&c.Net)})
+		r.conns = append(r.conns, &connection{peer: c.Peer, net: c.Net, paths: slices.Concat(c.Paths, c.TLSPaths, c.EncryptedPaths),
+			peerDeviceConfs: c.PDs, wanted: c.Connect, absentAt: c.Absent, anySecret: c.AnySecret})
 	}
 }
 

@@ -2,16 +2,13 @@ package node
 
 import (
 	"context"
-	"encoding/json"
 	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"unicode/utf8"
 
 	"github.com/urbd/urbd/control"
-	"github.com/urbd/urbd/control/controltest"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/node/internal/journal"
 	"github.com/urbd/urbd/transport/tcp/tcptest"
@@ -68,20 +65,7 @@ func TestJournal(t *testing.T) {
 	}
 }
 
-// A connection for which an older version accepted the option tls, and ignored it, goes on in clear. Its
-// options say so.
-func TestRecordWithTLS(t *testing.T) {
-	r := &resource{log: testLog(t, "0"), n: &Node{}}
-	k := journal.Connection{Peer: 1, Net: controltest.NewNetConf(), Paths: make([]control.Path, 1)}
-	k.Net.TLS = true
-	r.load(journal.Record{Conns: []journal.Connection{k}})
-	if len(r.conns) != 1 || r.conns[0].net.TLS {
-		t.Errorf("%+v", r.conns)
-	}
-}
-
-// An encrypted connection stays encrypted under the next daemon. A daemon without TLS finds no path in the
-// record.
+// An encrypted connection stays encrypted under the next daemon. Its paths are in a field of their own.
 func TestRecordOfEncrypted(t *testing.T) {
 	c := connection{peer: 1, net: control.NetConf{TLS: true}, paths: make([]control.Path, 2)}
 	k := c.record()
@@ -118,21 +102,5 @@ func TestJournalKeepsAnyBytes(t *testing.T) {
 	r := n.Snapshot()[0]
 	if d := r.Devices[0].Info; d.DiskState == genl.Diskless || d.BackingDevPath != n.file || r.Connections[0].Net != net {
 		t.Errorf("%+v, secret %q", d, r.Connections[0].Net.SharedSecret)
-	}
-}
-
-// Older versions accepted any name, and journalled it with replacement characters.
-func TestOldJournalWithBadName(t *testing.T) {
-	n := newTestNode(t, 0)
-	n.up(tcptest.Addr(t), tcptest.Addr(t))
-	file := n.find("r").journalFile()
-	n.stop()
-	k, err := journal.Read(file)
-	k.Conns[0].Net.Name = "m" + strings.Repeat("\xfc", 62)
-	old, err2 := json.Marshal(k)
-	noError(t, err, err2, os.WriteFile(file, old, 0o600))
-	n.restart()
-	if name := n.Snapshot()[0].Connections[0].Net.Name; !strings.HasPrefix(name, "m\uFFFD") || len(name) > 63 || !utf8.ValidString(name) {
-		t.Errorf("%q", name)
 	}
 }

@@ -51,10 +51,6 @@ type Config struct {
 	// BlockDevicesOnly leaves volumes without a device while the machine has no ublk driver. They would be NBD sockets otherwise.
 	BlockDevicesOnly bool
 
-	// WritesQuorumOff reports whether the configuration of a resource says "quorum off". The journal of urbd 0.4 does not
-	// tell that from an option that is left out. If it is nil, no configuration says so.
-	WritesQuorumOff func(resource string) bool
-
 	// MaxResyncs is how many volumes may synchronise at once; 0 means all.
 	MaxResyncs int
 

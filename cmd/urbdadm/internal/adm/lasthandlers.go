@@ -114,7 +114,7 @@ func (a *app) runLastHandler(name, resource string, why error) int {
 // lastHandlers returns the note by which a handler is run, or says why no note can be trusted for that handler.
 func (a *app) lastHandlers(name, resource string) (*lasthandlers.Note, error) {
 	note := lasthandlers.Read(runDir, resource)
-	if sources, wasAbsent := nohandler.WasAbsent(runDir, resource, name); note == nil && wasAbsent { // An older urbdadm has brought the resource up.
+	if sources, wasAbsent := nohandler.WasAbsent(runDir, resource, name); note == nil && wasAbsent { // The resource's own note is lost or damaged.
 		note = &lasthandlers.Note{Env: []string{"DRBD_RESOURCE=" + resource}, Mentions: map[string]map[string]int{}}
 		for _, file := range sources {
 			note.Mentions[file] = nil

@@ -34,8 +34,7 @@ func Write(file string, k Record) error {
 	return nil
 }
 
-// Spare returns where a record has its second copy, which takes its place if it is damaged. That is among the notebooks,
-// because release 0.4 removes what it does not know there, and so leaves no spare that is out of date.
+// Spare returns where a record has its second copy, which takes its place if it is damaged. That is among the notebooks.
 func Spare(file string) string {
 	return filepath.Join(filepath.Dir(file), "..", "notes", "."+filepath.Base(file))
 }

@@ -26,9 +26,8 @@ type Record struct {
 	Forced    bool  `json:",omitempty"` // The node is Secondary through secondary --force.
 	Staleness uint8 `json:",omitempty"` // The replication.Staleness of the users of a Secondary.
 	Suspend   bool  `json:",omitempty"` // suspend-io is in force.
-	Votes     bool  `json:",omitempty"` // The daemon keeps votes. An older daemon leaves this out.
-	// TellsUnset says that the daemon tells an option that is left out from one that is written down with DRBD's default.
-	// urbd 0.4 does not.
+	Votes     bool  `json:",omitempty"` // The daemon keeps votes.
+	// TellsUnset is always true. Without it release 0.5 would not trust the record's quorum and secrets.
 	TellsUnset bool `json:",omitempty"`
 	Volumes    []Volume
 	Conns      []Connection
@@ -73,7 +72,7 @@ type Connection struct {
 	Absent  time.Duration `json:",omitempty"` // When, since boot, the daemon ended as planned without this peer.
 
 	TLSPaths []control.Path `json:",omitempty"` // A connection with TLS has its paths here, and none in Paths.
-	// EncryptedPaths is the same for a witness, and for 'require-encryption yes' without certificates. urbd 0.4 would ignore both.
+	// EncryptedPaths is the same for a witness, and for 'require-encryption yes' without certificates.
 	EncryptedPaths []control.Path `json:",omitempty"`
-	AnySecret      bool           `json:",omitempty"` // The peer need not have the same secret, as it need not under urbd 0.4.
+	AnySecret      bool           `json:",omitempty"` // The peer need not have the same secret, because an earlier daemon of this boot never checked it.
 }
