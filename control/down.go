@@ -1,11 +1,11 @@
 package control
 
 import (
+	"context"
 	"fmt"
 	"slices"
 
 	"github.com/urbd/urbd/control/genl"
-	"github.com/urbd/urbd/control/internal/purpose"
 )
 
 // down takes a resource apart from the top: role, connections, disks, volumes, the rest. If a step
@@ -24,6 +24,11 @@ func (q *request) down() Result {
 	}
 	return OK()
 }
+
+type goingDown struct{}
+
+// IsDown reports whether a call of a Backend is a step of taking its resource down.
+func IsDown(ctx context.Context) bool { return ctx.Value(goingDown{}) != nil }
 
 // A downStep is one step of down.
 type downStep struct {
@@ -48,6 +53,7 @@ func takeBack(steps []downStep) []string {
 
 func (q *request) downSteps() []downStep {
 	b, ctx, res := q.backend, q.ctx, q.res
+	ofDown := context.WithValue(ctx, goingDown{}, true)
 	steps := []downStep{{"failed to demote", func() Result { return b.Secondary(ctx, res.Name, false) }, func() Result {
 		if res.Info.Role != genl.RolePrimary {
 			return OK()
@@ -57,7 +63,7 @@ func (q *request) downSteps() []downStep {
 	for _, c := range res.dependentPeersFirst() {
 		p := Peer{res.Name, c.PeerNodeID}
 		steps = append(steps, downStep{"failed to disconnect",
-			func() Result { return b.Disconnect(purpose.Down(ctx), p, false) },
+			func() Result { return b.Disconnect(ofDown, p, false) },
 			func() Result { return b.Connect(ctx, p, genl.ConnectParms{}) }})
 	}
 	for _, d := range res.Devices {
@@ -68,7 +74,7 @@ func (q *request) downSteps() []downStep {
 		}
 	}
 	for _, d := range res.Devices {
-		steps = append(steps, downStep{failed: "failed to delete volume", do: func() Result { return b.DelMinor(purpose.Down(ctx), d.Minor) }})
+		steps = append(steps, downStep{failed: "failed to delete volume", do: func() Result { return b.DelMinor(ofDown, d.Minor) }})
 	}
 	for _, c := range res.Connections {
 		steps = append(steps, downStep{failed: "failed to delete connection", do: func() Result { return b.DelPeer(ctx, Peer{res.Name, c.PeerNodeID}) }})

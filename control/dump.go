@@ -135,7 +135,7 @@ func (d *dumper) connection(r *Resource, c *Connection) error {
 	case genl.CmdGetPaths:
 		return d.paths(r, c)
 	}
-	m := d.message(genl.NoMinor, peerID(r, c))
+	m := d.message(genl.NoMinor, ConnectionID(r, c))
 	if d.public {
 		m.PutPublic(&c.Net)
 	} else {
@@ -154,7 +154,7 @@ func (d *dumper) connection(r *Resource, c *Connection) error {
 func (d *dumper) peerDevices(r *Resource, c *Connection) error {
 	for i := range c.PeerDevices {
 		p := &c.PeerDevices[i]
-		id := peerID(r, c)
+		id := ConnectionID(r, c)
 		id.Volume = p.Volume
 		m := d.message(p.Minor, id)
 		m.Put(&p.Info)
@@ -169,7 +169,7 @@ func (d *dumper) peerDevices(r *Resource, c *Connection) error {
 
 func (d *dumper) paths(r *Resource, c *Connection) error {
 	for i := range c.Paths {
-		id := peerID(r, c)
+		id := ConnectionID(r, c)
 		id.MyAddr, id.PeerAddr = c.Paths[i].MyAddr, c.Paths[i].PeerAddr
 		m := d.message(genl.NoMinor, id)
 		m.Put(&genl.PathInfo{Established: c.Paths[i].Established})

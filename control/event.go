@@ -105,24 +105,25 @@ func DeviceEvent(t genl.Notification, r *Resource, d *Device) Event {
 
 // ConnectionEvent is an event about a connection of r.
 func ConnectionEvent(t genl.Notification, r *Resource, c *Connection) Event {
-	return Event{Type: t, Object: ObjectConnection, ID: peerID(r, c), Minor: genl.NoMinor, Connection: c}
+	return Event{Type: t, Object: ObjectConnection, ID: ConnectionID(r, c), Minor: genl.NoMinor, Connection: c}
 }
 
 // PeerDeviceEvent is an event about a peer device of c.
 func PeerDeviceEvent(t genl.Notification, r *Resource, c *Connection, p *PeerDevice) Event {
-	id := peerID(r, c)
+	id := ConnectionID(r, c)
 	id.Volume = p.Volume
 	return Event{Type: t, Object: ObjectPeerDevice, ID: id, Minor: p.Minor, PeerDevice: p}
 }
 
 // PathEvent is an event about a path of c.
 func PathEvent(t genl.Notification, r *Resource, c *Connection, p *PathState) Event {
-	id := peerID(r, c)
+	id := ConnectionID(r, c)
 	id.MyAddr, id.PeerAddr = p.MyAddr, p.PeerAddr
 	return Event{Type: t, Object: ObjectPath, ID: id, Minor: genl.NoMinor, Established: p.Established}
 }
 
-func peerID(r *Resource, c *Connection) genl.CfgContext {
+// ConnectionID returns what names a connection in a message.
+func ConnectionID(r *Resource, c *Connection) genl.CfgContext {
 	id := genl.Named(r.Name)
 	id.PeerNodeID, id.ConnName = c.PeerNodeID, c.Net.Name
 	return id

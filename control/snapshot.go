@@ -69,14 +69,19 @@ func Sort(tree []Resource) {
 	}
 }
 
-// FindResource returns the resource of that name, nil if there is none.
-func FindResource(tree []Resource, name string) *Resource {
-	for i := range tree {
-		if tree[i].Name == name {
-			return &tree[i]
+// firstOf returns the first element of a list that fits, or nil.
+func firstOf[T any](list []T, fits func(*T) bool) *T {
+	for i := range list {
+		if fits(&list[i]) {
+			return &list[i]
 		}
 	}
 	return nil
+}
+
+// FindResource returns the resource of that name, nil if there is none.
+func FindResource(tree []Resource, name string) *Resource {
+	return firstOf(tree, func(r *Resource) bool { return r.Name == name })
 }
 
 // FindMinor returns the device of that minor and its resource.
@@ -93,40 +98,30 @@ func FindMinor(tree []Resource, minor uint32) (*Resource, *Device) {
 
 // Device returns the device of that volume number.
 func (r *Resource) Device(volume uint32) *Device {
-	for i := range r.Devices {
-		if r.Devices[i].Volume == volume {
-			return &r.Devices[i]
-		}
-	}
-	return nil
+	return firstOf(r.Devices, func(d *Device) bool { return d.Volume == volume })
 }
 
 // Connection returns the connection to that peer.
 func (r *Resource) Connection(nodeID uint32) *Connection {
+	return firstOf(r.Connections, func(c *Connection) bool { return c.PeerNodeID == nodeID })
+}
+
+// IsSyncing reports whether any volume is being synchronised or verified.
+func (r *Resource) IsSyncing() bool {
 	for i := range r.Connections {
-		if r.Connections[i].PeerNodeID == nodeID {
-			return &r.Connections[i]
+		if slices.ContainsFunc(r.Connections[i].PeerDevices, func(p PeerDevice) bool { return p.Info.ReplState.Syncing() }) {
+			return true
 		}
 	}
-	return nil
+	return false
 }
 
 // PeerDevice returns the peer device of that volume number.
 func (c *Connection) PeerDevice(volume uint32) *PeerDevice {
-	for i := range c.PeerDevices {
-		if c.PeerDevices[i].Volume == volume {
-			return &c.PeerDevices[i]
-		}
-	}
-	return nil
+	return firstOf(c.PeerDevices, func(p *PeerDevice) bool { return p.Volume == volume })
 }
 
 // path returns the state of a path.
 func (c *Connection) path(p Path) *PathState {
-	for i := range c.Paths {
-		if c.Paths[i].Path == p {
-			return &c.Paths[i]
-		}
-	}
-	return nil
+	return firstOf(c.Paths, func(s *PathState) bool { return s.Path == p })
 }

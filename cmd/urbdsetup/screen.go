@@ -34,7 +34,7 @@ func (s *screen) lines(title string, all []control.Resource) []string {
 		case report.Level != health.OK:
 			mending++
 			working = append(working, text)
-		case busy(r):
+		case r.IsSyncing():
 			working = append(working, text)
 		default:
 			well = append(well, text)
@@ -66,18 +66,6 @@ func (s *screen) lines(title string, all []control.Resource) []string {
 		out = append(out, b...)
 	}
 	return out
-}
-
-// busy tells whether a resync or verify runs.
-func busy(r *control.Resource) bool {
-	for i := range r.Connections {
-		for _, pd := range r.Connections[i].PeerDevices {
-			if pd.Info.ReplState.Syncing() {
-				return true
-			}
-		}
-	}
-	return false
 }
 
 // resource is a line for the resource, one for each volume and peer, and what is wrong.

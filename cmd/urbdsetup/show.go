@@ -161,18 +161,12 @@ func metaDisk(c *control.DiskConf) string {
 	return fmt.Sprintf("%s [ %d ]", quote(c.MetaDev), c.MetaDevIdx)
 }
 
-func connectionID(r *control.Resource, c *control.Connection) genl.CfgContext {
-	id := genl.Named(r.Name)
-	id.PeerNodeID, id.ConnName = c.PeerNodeID, c.Net.Name
-	return id
-}
-
 func netPart(r *control.Resource, c *control.Connection) optionPart {
-	return optionPart{genl.CmdGetConnections, connectionID(r, c), genl.NetOptions, &c.Net}
+	return optionPart{genl.CmdGetConnections, control.ConnectionID(r, c), genl.NetOptions, &c.Net}
 }
 
 func peerDevicePart(r *control.Resource, c *control.Connection, p *control.PeerDevice) optionPart {
-	id := connectionID(r, c)
+	id := control.ConnectionID(r, c)
 	id.Volume = p.Volume
 	return optionPart{genl.CmdGetPeerDevices, id, genl.PeerDeviceOptions, &p.Conf}
 }

@@ -192,7 +192,7 @@ func (w *waiter) givenUp(r *control.Resource, c *control.Connection) bool {
 	if c.Info.State > genl.Disconnecting {
 		return false
 	}
-	if id := connectionID(r, c); w.afterSB && !w.mentioned[id] {
+	if id := control.ConnectionID(r, c); w.afterSB && !w.mentioned[id] {
 		w.mentioned[id] = true
 		fmt.Fprintf(w.t.err, "drbd %s connection to peer-id %d ('%s') is %v, but I'm configured to wait anways (--wait-after-sb)\n",
 			r.Name, c.PeerNodeID, c.Net.Name, c.Info.State)
@@ -202,7 +202,7 @@ func (w *waiter) givenUp(r *control.Resource, c *control.Connection) bool {
 
 // left is how long a peer device is still waited for.
 func (w *waiter) left(r *control.Resource, c *control.Connection, pd *control.PeerDevice) (time.Duration, bool) {
-	id := connectionID(r, c)
+	id := control.ConnectionID(r, c)
 	id.Volume = pd.Volume
 	kind, known := w.kinds[id]
 	if !known {

@@ -34,7 +34,6 @@ const (
 	GroupDevice     = option.GroupDevice
 	GroupPeerDevice = option.GroupPeerDevice
 	GroupStartup    = option.GroupStartup
-	GroupProxy      = option.GroupProxy
 	GroupHandler    = option.GroupHandler
 )
 

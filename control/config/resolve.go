@@ -35,7 +35,6 @@ func (r *Resources) resource(s *ResourceSection) *Resource {
 	res.Options = list(SectionOptions, GroupResource)
 	res.Handlers = list(SectionHandlers, GroupHandler)
 	res.Startup = list(SectionStartup, GroupStartup)
-	res.Proxy = list(SectionProxy, GroupProxy)
 	disk := map[Group]List{}
 	for _, g := range []Group{GroupDisk, GroupDevice, GroupPeerDevice} {
 		disk[g] = list(SectionDisk, g)

@@ -23,7 +23,6 @@ type Resource struct {
 	Options     List
 	Handlers    List
 	Startup     List
-	Proxy       List
 	Hosts       []*Host
 	Connections []*Connection
 	DerivedIDs  bool // nobody wrote a node-id: the two hosts have those that follow from their addresses

@@ -6,7 +6,6 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
-	"github.com/urbd/urbd/control/internal/purpose"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
@@ -136,7 +135,7 @@ func (n *Node) Disconnect(ctx context.Context, p control.Peer, force bool) contr
 		if !force {
 			r.catchUpWithLastClose(ctx)
 		}
-		res := r.command(ctx, &replication.Command{Kind: replication.CmdDisconnect, Peer: uint8(p.NodeID), Force: force, Stays: !purpose.IsDown(ctx)})
+		res := r.command(ctx, &replication.Command{Kind: replication.CmdDisconnect, Peer: uint8(p.NodeID), Force: force, Stays: !control.IsDown(ctx)})
 		if res.Succeeded() || res.Code == genl.SSAlreadyStandalone {
 			r.mu.Lock()
 			c.wanted = false

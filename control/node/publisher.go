@@ -196,7 +196,7 @@ func (p *publisher) forget(name string) {
 
 func (p *publisher) remember(r *control.Resource) {
 	p.last[r.Name] = *r
-	if syncing(r) {
+	if r.IsSyncing() {
 		p.syncing[r.Name] = true
 	}
 	if syncorder.Concerns(r) {
@@ -223,18 +223,6 @@ func (p *publisher) emit(events []control.Event) {
 	if p.notify != nil {
 		p.notify(events)
 	}
-}
-
-// syncing reports whether any volume of a resource is being synchronised or verified.
-func syncing(r *control.Resource) bool {
-	for i := range r.Connections {
-		for _, p := range r.Connections[i].PeerDevices {
-			if p.Info.ReplState.Syncing() {
-				return true
-			}
-		}
-	}
-	return false
 }
 
 // Subscribe implements control.Backend.

@@ -7,7 +7,6 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
-	"github.com/urbd/urbd/control/internal/purpose"
 	"github.com/urbd/urbd/replication"
 )
 
@@ -33,7 +32,7 @@ func (n *Node) NewMinor(ctx context.Context, name string, minor, number uint32, 
 func (n *Node) DelMinor(ctx context.Context, minor uint32) control.Result {
 	return n.changeVolume(ctx, minor, func(r *resource, v *volume) control.Result {
 		r.closeDetachedBacking(ctx, v)
-		if purpose.IsDown(ctx) && r.hasComeBack(v) { // The disk was still away when down planned its steps.
+		if control.IsDown(ctx) && r.hasComeBack(v) { // The disk was still away when down planned its steps.
 			if res := r.detach(ctx, v, genl.DetachParms{}); !res.Succeeded() {
 				return res
 			}

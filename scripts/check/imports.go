@@ -82,7 +82,6 @@ var rules = []rule{
 
 	// What the daemon and the tools say to each other.
 	{dir: "control/internal/option"},
-	{dir: "control/internal/purpose"},
 	{dir: "control/config/nbdconf"},
 	{dir: "control/config", allow: []string{"control/internal/option", "internal/cli/build", "internal/cli/refusal", "internal/cli/spelling"}},
 	{dir: "control/genl", allow: []string{"control/internal/option", "replication/state", "transport/keyring", nl}},
