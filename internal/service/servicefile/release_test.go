@@ -1,9 +1,7 @@
 package servicefile
 
 import (
-	"encoding/json"
 	"net/netip"
-	"os"
 	"reflect"
 	"testing"
 )
@@ -23,20 +21,17 @@ func TestStoredBy04(t *testing.T) {
 	}
 }
 
-// Release 0.4 ignores the key of the check, and refuses every mode but its three.
-func TestCheckKeeps04Away(t *testing.T) {
+// Release 0.5 marks the mode of a service that has a check.
+func TestMarkedModeOf05(t *testing.T) {
 	Dir = t.TempDir()
 	want := example()
 	want.CheckCommand = "pg_isready"
-	if err := Write("db", want); err != nil {
-		t.Fatal(err)
-	}
-	var old Service
-	text, _ := os.ReadFile(Path("db"))
-	if err := json.Unmarshal(text, &old); err != nil || old.Check() == nil {
-		t.Errorf("0.4 would run %+v (%v)", old, err)
-	}
-	if s, err := Read("db"); err != nil || !s.Equal(want) {
-		t.Errorf("the service is read as %+v, %v", s, err)
+	for _, mode := range []Mode{want.Mode, want.Mode + "-with-check"} {
+		if err := Write("db", want.InMode(mode)); err != nil {
+			t.Fatal(err)
+		}
+		if s, err := Read("db"); err != nil || !s.Equal(want) {
+			t.Errorf("with the mode %s the service is read as %+v, %v", mode, s, err)
+		}
 	}
 }

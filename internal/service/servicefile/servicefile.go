@@ -45,8 +45,7 @@ func Resources() (names []string) {
 var serviceFile = stored.Kind{IsIndented: true,
 	Next: "Repeat 'urbdadm service' with all its options. If you have edited the file on purpose, correct it and remove its key \"checksum\""}
 
-// checkMark ends the mode in the file of a service that has a check. Release 0.4 would ignore the key "check", and drop it.
-// It refuses such a mode.
+// checkMark ends the mode in the file that release 0.5 has stored for a service with a check.
 const checkMark = "-with-check"
 
 // Read returns the service of a resource, or nil if it has none.
@@ -66,9 +65,6 @@ func Read(resource string) (*Service, error) {
 
 // Write replaces the service of a resource, and makes the new file stable.
 func Write(resource string, s *Service) error {
-	if s.CheckCommand != "" {
-		s = s.InMode(s.Mode + checkMark)
-	}
 	return serviceFile.Write(Path(resource), s)
 }
 
