@@ -14,7 +14,7 @@ import (
 
 // KeepSockets is the subcommand with which the daemon starts the keeper, a process that runs
 // hold.Serve. The keeper holds the sockets of the volumes and of their clients until the next daemon
-// asks for them. A next daemon that is too old to know of sockets leaves them with the keeper.
+// asks for them.
 const KeepSockets = "keep-sockets"
 
 // openSockets returns a driver that serves all volumes by NBD sockets.
