@@ -163,3 +163,10 @@ func (r *resource) dialWitness(ctx context.Context, peer uint8, d *dialing) (*en
 	r.tellWitnesses() // The resource may have changed meanwhile.
 	return &engine.Streams{Data: l.Data, Control: l.Control, Version: link.Version, Features: wire.FeaturesOfUrbd, Release: l.Release}, nil
 }
+
+// isWitness reports whether the peer with a node-id is a witness.
+func (r *resource) isWitness(peer uint32) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.ContainsFunc(r.conns, func(c *connection) bool { return c.peer == peer && c.net.Witness != "" })
+}

@@ -182,16 +182,23 @@ func (a *agent) eraseVolume(h *host, v volume, wipe bool) (whyNot string, err er
 		if shape.Placement == md.Internal { // The meta data go last, so that an interrupted wipe can be repeated.
 			end = f.Layout.MaxData.Bytes()
 		}
-		if err := zeroOut(disks.data, end); err != nil {
+		if err := zeroOut(disks.data, 0, end); err != nil {
 			return "", err
 		}
+		if err := f.Wipe(); err != nil {
+			return "", err
+		}
+		if shape.Placement != md.Internal {
+			end = 0
+		}
+		return "", zeroOut(carrier, end, carrier.size) // The bitmap and the checksums are left of the meta data.
 	}
 	return "", f.Wipe()
 }
 
-// zeroOut has the kernel write zeroes up to end. Unlike a discard, that leaves nothing to be read.
-func zeroOut(dev *blockDevice, end uint64) error {
-	if err := unix.Fallocate(int(dev.Fd()), unix.FALLOC_FL_ZERO_RANGE, 0, int64(end)); err != nil {
+// zeroOut has the kernel write zeroes from start up to end. Unlike a discard, that leaves nothing to be read.
+func zeroOut(dev *blockDevice, start, end uint64) error {
+	if err := unix.Fallocate(int(dev.Fd()), unix.FALLOC_FL_ZERO_RANGE, int64(start), int64(end-start)); err != nil {
 		return err
 	}
 	return dev.Sync()

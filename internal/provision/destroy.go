@@ -70,12 +70,33 @@ func (c *crew) nodesToDestroy() (nodes []*participant, err error) {
 			return nil, fmt.Errorf("%s runs and replicates, and may be using the volume. Make 'ssh %[1]s true' work from here, and do not leave that node out", p.name)
 		case p.session == nil && !hasName(c.absent, p.name):
 			return nil, fmt.Errorf("%s cannot be reached, and may be using the volume. Bring it back. If it is gone for good, add --without %[1]s", p.name)
+		case p.State == nil && hasName(c.lead.peerNames(isConnected), p.name):
+			return nil, fmt.Errorf("%s replicates %s, but has it under another name. Finish the rename on all nodes first", p.name, c.resource)
 		case p.Definition != nil || p.State != nil:
+			if err := c.checkSameResource(p); err != nil {
+				return nil, err
+			}
 			nodes = append(nodes, p)
 		}
 	}
 	nodes = append(nodes, c.lead)
 	return nodes, c.checkUnused(nodes)
+}
+
+// checkSameResource refuses a node on which the name may stand for another resource, as it does while two resources
+// swap their names. Two resources of one node have different disks, and different minors.
+func (c *crew) checkSameResource(p *participant) error {
+	ours, theirs := c.lead.Definition.host(p.name), p.own()
+	if ours == nil || theirs == nil {
+		return nil
+	}
+	for _, v := range theirs.Volumes {
+		if known := ours.volume(v.Number); v.Disk != "" && !v.hasSameDisks(known) || v.Disk == "" && v.Minor != known.Minor {
+			return fmt.Errorf("%s may be another resource on %s: the files of %s and %[2]s differ in volume %[4]d of that node. "+
+				"Make the files agree, or run 'urbdadm destroy --only-here' on each node", c.resource, p.name, c.lead.name, v.Number)
+		}
+	}
+	return nil
 }
 
 // thisNodeToDestroy returns this machine alone, unless a Primary relies on it.
@@ -115,6 +136,11 @@ func (c *crew) showDestruction(w io.Writer, nodes []*participant, wipe bool) {
 		fmt.Fprintf(w, "%s is no longer a node of %s. The other nodes have gone on without it, and stay as they are.\n", c.lead.name, c.resource)
 	}
 	fmt.Fprintf(w, "Plan to remove the resource %s:\n", c.resource)
+	for _, p := range c.reached() {
+		if !c.leadIsFormerNode() && !slices.Contains(nodes, p) {
+			fmt.Fprintf(w, "\n%s has no resource of that name, and stays as it is.\n", p.name)
+		}
+	}
 	for _, p := range nodes {
 		fmt.Fprintf(w, "\n%s\n  Take the resource down, also for the next boot.\n", p.name)
 		if p.HasBackup {

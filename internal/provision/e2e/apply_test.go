@@ -149,6 +149,15 @@ func TestDestroy(t *testing.T) {
 		t.Fatalf("answered with yes: %+v, %v", out, err)
 	}
 
+	// On beta the name stands for a resource with another disk, and then the resource has another name.
+	file := w.fileOf(beta)
+	w.edit("/dev/sdb", "/dev/sdc", beta)
+	expectText(t, alpha.Fails(command("destroy demo --yes --wipe")...).Stderr, "demo may be another resource on beta")
+	put(t, beta, resourceFile, file, 0o600)
+	beta.Run("urbdsetup", "rename-resource", "demo", "other")
+	expectText(t, alpha.Fails(command("destroy demo --yes --wipe")...).Stderr, "has it under another name")
+	beta.Run("urbdsetup", "rename-resource", "other", "demo")
+
 	// On beta the resource shares the main file with something else.
 	const rest = "# mine\nglobal { usage-count no; }\n"
 	put(t, beta, "/etc/urbd.conf", rest+w.fileOf(beta), 0o640)
@@ -175,6 +184,6 @@ func TestDestroy(t *testing.T) {
 	beta.Shell("! find /var/lib/urbd | grep -e former -e blocks")
 	for _, n := range w.Nodes[:2] {
 		w.expectClean(n)
-		expectEqual(t, "the disk of "+n.Name, stored(t, n.Disk(0), 31*mib), make([]byte, 31*mib))
+		expectEqual(t, "the disk of "+n.Name, stored(t, n.Disk(0), 32*mib), make([]byte, 32*mib))
 	}
 }

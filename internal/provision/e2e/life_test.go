@@ -69,7 +69,9 @@ var features = []feature{
 			l.fails(m, "urbdadm health NAME", "has not ended")
 		}
 		l.fails(l.alpha, "urbdadm backup NAME /mnt/half --yes", "has only a part")
-		l.sh(l.alpha, "urbdadm restore "+backups+" NAME --yes")
+		if said := l.sh(l.alpha, "urbdadm restore "+backups+" NAME --yes 2>&1"); strings.Contains(said, "Kernel DRBD") {
+			l.t.Errorf("the witness is taken for a kernel:\n%s", said)
+		}
 	}},
 }
 

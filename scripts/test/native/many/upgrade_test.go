@@ -107,7 +107,7 @@ func (n *node) upgrade() time.Duration {
 
 // deserter is a successor that ends when it is given its first turn.
 const deserter = `#!/bin/bash
-echo '{"Version":"deserter","Formats":[1],"Votes":true,"Turns":true}' >&3
+echo '{"Version":"deserter","Level":6}' >&3
 read -t 600 -u 3
 echo "$REPLY" >/run/turn
 exit 5
