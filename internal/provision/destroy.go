@@ -151,6 +151,8 @@ func (c *crew) showDestruction(w io.Writer, nodes []*participant, wipe bool) {
 			case v.Disk == "":
 			case wipe:
 				fmt.Fprintf(w, "  Overwrite %s with zeroes. ITS DATA WILL BE DESTROYED.\n", v)
+			case p.State != nil && p.State.Restore().Has(v.Number):
+				fmt.Fprintf(w, "  Erase the meta data of %s. Its data stay, but a restore has not ended, so they are a mix of two states.\n", v)
 			case !p.hasGoodDisk(v.Number):
 				fmt.Fprintf(w, "  Erase the meta data of %s. Its data stay, but are not known to be current or complete.\n", v)
 			default:

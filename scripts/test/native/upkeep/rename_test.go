@@ -46,6 +46,10 @@ func TestUnfinishedRestoreStaysWithItsDisk(t *testing.T) {
 	adm(a, "backup r0 "+folder)
 	a.Fails("strace", "-f", "-e", "trace=writev", "-e", "inject=writev:signal=KILL:when=2", "urbdadm", "restore", folder, "r0", "--yes")
 
+	if plan := a.Run("urbdadm", "destroy", "r0", "--dry-run"); !strings.Contains(plan, "a mix of two states") {
+		t.Errorf("the plan of destroy hides the restore:\n%s", plan)
+	}
+
 	t.Log("a new name in the configuration")
 	use(resource("r1", minor, half))
 	expectGuard("r1")
