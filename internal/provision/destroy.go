@@ -71,7 +71,7 @@ func (c *crew) nodesToDestroy() (nodes []*participant, err error) {
 		case p.session == nil && !hasName(c.absent, p.name):
 			return nil, fmt.Errorf("%s cannot be reached, and may be using the volume. Bring it back. If it is gone for good, add --without %[1]s", p.name)
 		case p.State == nil && hasName(c.lead.peerNames(isConnected), p.name):
-			return nil, fmt.Errorf("%s replicates %s, but has it under another name. Finish the rename on all nodes first", p.name, c.resource)
+			return nil, fmt.Errorf("%s replicates %s, but has it under another name. Give it the same name on all nodes first", p.name, c.resource)
 		case p.Definition != nil || p.State != nil:
 			if err := c.checkSameResource(p); err != nil {
 				return nil, err
