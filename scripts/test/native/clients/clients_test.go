@@ -18,7 +18,7 @@ const patience = 60 * time.Second
 
 // deserter says that it is ready to take over, and ends when it has to.
 const deserter = `#!/bin/bash
-echo '{"Version":"deserter","Formats":[1],"Votes":true}' >&3
+echo '{"Version":"deserter","Level":6}' >&3
 read -t 1 -u 3
 exit 5
 `
