@@ -44,7 +44,7 @@ func freeze(path string) (frozen []*os.File, err error) {
 	if err != nil {
 		return nil, err
 	}
-	holders, err := processes(devs)
+	holders, err := mounted(devs)
 	if err != nil {
 		return nil, err
 	}
