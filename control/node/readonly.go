@@ -53,7 +53,7 @@ func (r *resource) setAccess(ctx context.Context, v *volume, now accessState, pr
 	}
 	was, readOnly := v.dev.accessState, driver.IsReadOnly(v.dev.id)
 	flips := readOnly != now.readOnly && (!was.known || was.readOnly != now.readOnly)
-	cached := !primary && (r.n.uses([]*resource{r})[v.minor].Open || was.known && r.reading.Load()) // The last close empties the cache.
+	cached := !primary && (r.n.uses([]*resource{r})[v.minor].Open || r.reading.Load()) // The last close empties the cache.
 	if flips || cached {
 		if err := driver.SetReadOnly(ctx, v.dev.id, readOnly != flips); err != nil {
 			return err

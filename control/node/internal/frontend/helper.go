@@ -42,12 +42,6 @@ func (k *kernel) startHelper(ctx context.Context, command string, id int, patien
 		case <-inquiryEnded:
 		case <-ctx.Done():
 		}
-	} else if len(k.users.KnownUsers(id)) == 0 {
-		// The helper's close may be the last one. It would wait for the inquiry's marker, and the inquiry for that close.
-		select {
-		case <-inquiryEnded:
-		case <-time.After(inquiryPatience):
-		}
 	}
 	c, err := ublk.ClaimDisk(ctx, path, k.helperCommand(command, path))
 	if err != nil {
@@ -60,10 +54,6 @@ func (k *kernel) startHelper(ctx context.Context, command string, id int, patien
 		return c.Release()
 	}, nil
 }
-
-// inquiryPatience is how long a helper lets an inquiry finish first. One that takes longer has found a user, so the helper's
-// close is not the last one.
-const inquiryPatience = time.Second
 
 // ErrStalled is the error of a claim or a write-out whose page cache makes no progress.
 var ErrStalled = errors.New("nothing was written")
