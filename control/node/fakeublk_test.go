@@ -38,6 +38,10 @@ type fakeUblk struct {
 	resizable bool   // The driver has UPDATE_SIZE.
 	slow      bool   // The driver notices the end of a server only at START_USER_RECOVERY.
 	opened    func() // It is called when a character device has been opened.
+
+	// lastClose, unless it is nil, is closed when a last close that waits for a request has ended. No helper can open a
+	// device until then.
+	lastClose chan struct{}
 }
 
 type fakeDevice struct {
@@ -374,7 +378,17 @@ func (u *fakeUblk) Idle(ctx context.Context, id int, patience time.Duration) err
 	return u.WriteOut(ctx, id, patience)
 }
 
-func (u *fakeUblk) SetReadOnly(_ context.Context, id int, readOnly bool) error {
+func (u *fakeUblk) SetReadOnly(ctx context.Context, id int, readOnly bool) error {
+	u.mu.Lock()
+	lastClose := u.lastClose
+	u.mu.Unlock()
+	if lastClose != nil {
+		select {
+		case <-lastClose:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
 	return u.do("read-only", id, func(d *fakeDevice) error { d.readOnly = readOnly; return nil })
 }
 

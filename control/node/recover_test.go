@@ -169,3 +169,32 @@ func TestActivityLogApplied(t *testing.T) {
 		t.Error("the disks differ")
 	}
 }
+
+// The last close of a Secondary's device waits for a read ahead, and keeps every helper from opening the device. The next
+// daemon answers that read before it sets the read-only flag.
+func TestLastCloseWaitsForNextDaemon(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	a, b := syncedPair(t)
+	must(t, "secondary", a.Secondary(ctx, "r", false))
+	a.stop()
+	must(t, "disconnect", b.Disconnect(ctx, b.peer(), true)) // So the device has to become read-only.
+	lastClose := make(chan struct{})
+	a.ublk.change(func() { a.ublk.lastClose = lastClose })
+	a.restart()
+	answered := make(chan error, 1)
+	go func(d *fakeDevice) { answered <- d.queue.Read(0, make([]byte, 4096)) }(a.live(100))
+	if err := a.Settle(ctx); err != nil {
+		t.Error(err)
+	}
+	select {
+	case <-answered: // The close goes on after a failed read too.
+	case <-ctx.Done():
+		t.Error("the read is not answered")
+	}
+	close(lastClose)
+	if a.find("r").reconcileOnce(); !a.ublk.IsReadOnly(100) {
+		t.Error("the device is writable")
+	}
+}

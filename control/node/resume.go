@@ -262,6 +262,9 @@ func (r *resource) hasUsers(ctx context.Context) bool {
 }
 
 // adoptDevices takes over the block devices of a Secondary.
+//
+// Their requests wait until the recovery has ended, so no helper may open a device here: an open waits behind a last
+// close, and that waits for the requests. The read-only flags are left to reconcileLoop.
 func (r *resource) adoptDevices(ctx context.Context) {
 	r.keepSocketClients(false) // Clients that a forced demotion threw out lose their connections now.
 	for _, v := range r.volumeList() {
@@ -278,7 +281,6 @@ func (r *resource) adoptDevices(ctx context.Context) {
 	if r.whyOpensFail() == "" && r.hasUsers(ctx) {
 		r.withRoleLock(ctx, func() control.Result { return r.setReading(true) }) // If this fails, the core asks at the next request.
 	}
-	_ = r.reconcileDevices(ctx) // An error is logged, and the work is tried again.
 }
 
 // deleteStaleDevices deletes block devices of a Secondary that were not taken over.

@@ -1,6 +1,7 @@
 package scenario
 
 import (
+	"errors"
 	"os"
 	"strings"
 	"testing"
@@ -160,4 +161,27 @@ func TestOpen_DisklessReaderOutlastsItsDaemon(t *testing.T) {
 	c.a.isNotPromoted("mounted on /mnt")
 	c.a.Shell("umount /mnt; mount " + c.a.dev(0) + " /mnt; echo more >>/mnt/dir/file; umount /mnt")
 	c.a.is("Secondary")
+}
+
+// A program reads ahead and closes the device of a Secondary while no daemon runs. That close waits for the read, and every
+// open waits for that close, also the one by which the next daemon makes the device read-only.
+func TestOpen_LastCloseWithoutDaemon(t *testing.T) {
+	c := newPair(t, resource{})
+	c.atRest()
+	c.a.daemon.Kill()
+	c.b.adm("disconnect", "--force", "r0")
+	fd, err := unix.Open(c.a.dev(0), unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	closed := make(chan error, 1)
+	go func() { closed <- errors.Join(unix.Fadvise(fd, 0, 4096, unix.FADV_WILLNEED), unix.Close(fd)) }()
+	c.a.start()
+	if err := <-closed; err != nil {
+		t.Fatal(err)
+	}
+	c.a.readOnly(true)
+	if log := c.a.daemon.Log(); strings.Contains(log, "not as it should be") {
+		t.Errorf("the daemon has waited for the close, and the close for the daemon:\n%s", log)
+	}
 }
