@@ -7,6 +7,7 @@ import (
 	"os"
 	"regexp"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -82,6 +83,19 @@ func (n *Node) convert() error {
 		return err
 	}
 	return n.unchanged("v09 and back", clean)
+}
+
+// ClearUnknownFlags gives up the flags for which urbd refuses the meta data that a kernel has left. It fails if urbd would
+// have taken them as they were. It does nothing on a node that a kernel runs.
+func (n *Node) ClearUnknownFlags() error {
+	if n.Kind != Urbd {
+		return nil
+	}
+	said, err := metaTool{n, program("urbdmeta"), n.format}.run("clear-unknown-flags")
+	if err == nil && !strings.Contains(said, "are cleared") {
+		err = fmt.Errorf("%s: urbd has not refused the meta data: %s", n.Label, said)
+	}
+	return err
 }
 
 // metaTool is a program that reads and writes the node's meta data.

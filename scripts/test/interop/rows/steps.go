@@ -226,6 +226,8 @@ func init() {
 		"tools": func(_ *run, n *pair.Node, _ []string) (string, error) { return "", n.CompareTools() },
 		// create-md [OPTION...]: new meta data.
 		"create-md": func(_ *run, n *pair.Node, args []string) (string, error) { return "", n.CreateMD(args...) },
+		// clear-unknown-flags: urbd has to refuse the node's meta data, and is then told to take them. The node is down.
+		"clear-unknown-flags": func(_ *run, n *pair.Node, _ []string) (string, error) { return "", n.ClearUnknownFlags() },
 		// tls: the connection, which is new, is to be encrypted.
 		"tls": func(_ *run, n *pair.Node, _ []string) (string, error) { return "", n.Encrypt() },
 		// encrypts: the kernel does so for the node's streams.
