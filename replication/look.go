@@ -343,10 +343,22 @@ func (l *looking) end(outcome look.Outcome) {
 		seen.Copies, seen.Disks, seen.Block = l.copies, bits.OnesCount64(uint64(d.configuredDisks()|l.scene.good)), d.logicalBlock()
 		seen.IsOnlyPrimary, seen.HasOtherPrimary = l.scene.primaries == c.self(), l.scene.primaries&^c.self() != 0
 		if l.Keeps && !seen.HasOtherPrimary && l.differs() {
-			d.keepOnAllDisks(l.span())
+			d.keepOnAllDisks(l.span(), l.foundFor)
 		}
 	}
 	c.out.Reply = append(c.out.Reply, Reply{ID: l.cmd, Code: state.SSSuccess, Seen: seen})
+}
+
+// foundFor returns the disks with which the disk of a node has to store a finding.
+func (l *looking) foundFor(node uint8) (others nodes.Set) {
+	i := slices.IndexFunc(l.copies, func(c look.Copy) bool { return c.Node == node && !c.IsUnreadable })
+	if !l.Finds || i < 0 {
+		return 0
+	}
+	for _, c := range l.copies {
+		others |= nodes.Of(int(c.Node)).If(!c.IsUnreadable && c.Sum != l.copies[i].Sum)
+	}
+	return others
 }
 
 func (l *looking) differs() bool {

@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"github.com/urbd/urbd/internal/release"
 	"slices"
 
 	"github.com/urbd/urbd/replication/internal/history"
@@ -79,7 +80,8 @@ type ConnStatus struct {
 	State        state.Conn
 	Role         state.Role
 	Version      uint32
-	AnswersLooks bool // The peer takes part in scrubs and mends.
+	Release      release.Level // The level of the peer's release, or 0 if the peer is DRBD.
+	AnswersLooks bool          // The peer takes part in scrubs and mends.
 	Congested    bool
 	APInFlight   uint64 // sectors
 	RSInFlight   uint64
@@ -124,6 +126,7 @@ type PeerDeviceStatus struct {
 	// resync owes, and is 0 while a resync runs. FoundIsExposed says that the resync after a crash may copy some.
 	Found, OnlyFound uint64
 	FoundIsExposed   bool
+	FirstFound       look.Span // The first run of Found.
 
 	// StillCounts says that a Primary shows the absent disk as Outdated, but has not excused it from quorum.
 	StillCounts bool
@@ -279,7 +282,7 @@ func (n *Connection) status() ConnStatus {
 	s := ConnStatus{Index: n.idx, Peer: n.peer, MetAsPrimary: n.metAsPrimary}
 	s.show(n.object())
 	if n.usable() {
-		s.Version, s.AnswersLooks = n.version, n.answersLooks()
+		s.Version, s.Release, s.AnswersLooks = n.version, n.release, n.answersLooks()
 	}
 	n.eachPeerDevice(func(p *PeerDevice) {
 		s.Devices = append(s.Devices, p.status())
@@ -323,7 +326,13 @@ func (p *PeerDevice) status() PeerDeviceStatus {
 func (p *PeerDevice) findingsStatus(s *PeerDeviceStatus) {
 	all, unmarked := p.foundBlocks()
 	s.Found = all * unit.SectorsPerBit
-	s.FoundIsExposed = all > 0 && p.hasExposedFindings()
+	if all > 0 {
+		s.FoundIsExposed = p.hasExposedFindings()
+		for first, end := range p.dev.store.Findings().Found(int(p.conn.peer)) {
+			s.FirstFound = look.Span{From: first.Sector(), End: end.Sector()}
+			break
+		}
+	}
 	if s.Repl <= state.Established || s.Repl.Verifying() {
 		s.OnlyFound = unmarked * unit.SectorsPerBit
 		s.OutOfSync += s.OnlyFound

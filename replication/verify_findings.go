@@ -87,29 +87,29 @@ func (p *PeerDevice) tellThirdsOfFinding(from, end unit.Sector) {
 	}
 }
 
-// keepOnAllDisks has every disk keep a range in which a look has found a difference. The range does not count as found,
-// because the scrub reports and repairs it by itself.
-func (d *Device) keepOnAllDisks(s look.Span) {
+// keepOnAllDisks has every disk keep a range in which a look has found a difference. foundFor names the disks with which
+// a node counts the range as found. A scrub names none, because it reports and repairs the range by itself.
+func (d *Device) keepOnAllDisks(s look.Span, foundFor func(node uint8) nodes.Set) {
 	if d.store.IsOpen() {
-		d.store.Findings().Add(s.From, s.End, 0, d.peersWithAllWrites(s.From, s.End, nil))
+		d.store.Findings().Add(s.From, s.End, foundFor(d.c.cfg.NodeID), d.peersWithAllWrites(s.From, s.End, nil))
 		d.storeNewFindings()
 	}
 	for _, p := range d.peerDevices() {
 		if p != nil && p.isGoodCopy() && p.established() && p.conn.usable() && p.conn.keepsFindings() && !p.knowsRemoval {
 			k := &p.sendOn(wire.Data, wire.PFound).Packet
-			k.Sector, k.Size = s.From, uint32((s.End - s.From).Bytes())
+			k.Sector, k.Size, k.Flags = s.From, uint32((s.End - s.From).Bytes()), uint32(foundFor(p.conn.peer))
 		}
 	}
 }
 
-// onFound keeps a range in which two other disks differ.
+// onFound keeps a range in which two disks differ. If ours is one of them, the packet may say so.
 func (c *Core) onFound(_ *Connection, p *PeerDevice, ev *Event) error {
 	k, d := ev.Packet, p.dev
 	if !d.store.IsOpen() || d.inDevice(k.Sector, k.Size, wire.MaxTrimSize) != nil {
 		return nil // The packet may have crossed a detach or a resize.
 	}
 	end := k.Sector + unit.SectorsOf(uint64(k.Size))
-	d.store.Findings().Add(k.Sector, end, 0, d.peersWithAllWrites(k.Sector, end, nil))
+	d.store.Findings().Add(k.Sector, end, nodes.Set(k.Flags)&^c.self(), d.peersWithAllWrites(k.Sector, end, nil))
 	d.storeNewFindings()
 	return nil
 }

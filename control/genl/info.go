@@ -129,6 +129,9 @@ type PeerDeviceStatistics struct {
 	Found          uint64 `nla:"66,peer_dev_found,omitzero"`
 	OnlyFound      uint64 `nla:"67,peer_dev_only_found,omitzero"`
 	FoundIsExposed bool   `nla:"68,peer_dev_found_is_exposed,omitzero"`
+	// FirstFound and FirstFoundSize are the first run of Found, in sectors.
+	FirstFound     uint64 `nla:"69,peer_dev_first_found,omitzero"`
+	FirstFoundSize uint64 `nla:"70,peer_dev_first_found_size,omitzero"`
 }
 
 // Owed returns how many sectors the next resync copies.

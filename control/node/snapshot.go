@@ -210,7 +210,8 @@ func peerDeviceStatistics(p *replication.PeerDeviceStatus) genl.PeerDeviceStatis
 	out := genl.PeerDeviceStatistics{Received: p.Received, Sent: p.Sent, Pending: uint32(p.Pending), Unacked: uint32(p.Unacked),
 		OutOfSync: p.OutOfSync, ResyncFailed: p.RSFailed * perBit, BitmapUUID: p.BitmapUUID, Flags: p.Flags,
 		RSTotal: p.RSTotal * perBit, RSSameCsum: p.RSSame * perBit, RSPausedMs: uint64(p.Paused / 1e6), RSCSyncRate: uint32(p.Want),
-		StillCounts: p.StillCounts, Found: p.Found, OnlyFound: p.OnlyFound, FoundIsExposed: p.FoundIsExposed}
+		StillCounts: p.StillCounts, Found: p.Found, OnlyFound: p.OnlyFound, FoundIsExposed: p.FoundIsExposed,
+		FirstFound: uint64(p.FirstFound.From), FirstFoundSize: uint64(p.FirstFound.End - p.FirstFound.From)}
 	if p.Client && (p.Disk == state.Diskless || p.Disk == state.DUnknown) {
 		// DRBD keeps no bitmap for a client, and reports 0. We go on marking for a client that once had
 		// a disk, and a control plane would take those marks for a resync that never ends.

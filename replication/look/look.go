@@ -78,6 +78,8 @@ type Request struct {
 	From uint8
 	// Keeps has all disks keep the range out of the resync after a crash, if the copies differ.
 	Keeps bool
+	// Finds adds to Keeps that each disk stores the difference as it stores one that a verify has found.
+	Finds bool
 	// Tested has a bit for a node whose disk is given up if it cannot read the range, unless it is the last good one.
 	Tested uint32
 	// MustRead has every disk read the range. Otherwise a disk that was slow to fail a read within the range says at once

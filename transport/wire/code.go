@@ -105,6 +105,7 @@ const (
 	// piece of the range, which is set if the piece has data.
 	PRSSplit Code = 0x7510
 	// PFound says that a verify between the sender and a third node has found that the range differs.
+	// After a look, Flags may have a bit for each node whose copy differs from the receiver's.
 	PFound Code = 0x7511
 	// PRSKept answers a resync request without data, because both nodes keep their versions of the block.
 	PRSKept Code = 0x7512

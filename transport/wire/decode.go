@@ -61,6 +61,8 @@ func (p *Packet) decodeBody(b []byte, l Level, y Layout) error {
 		p.Digest = tail(b[24:])
 	case layoutBlockDesc:
 		p.Sector, p.Size = unit.Sector(be.Uint64(b)), be.Uint32(b[8:])
+	case layoutFound:
+		p.Sector, p.Size, p.Flags = unit.Sector(be.Uint64(b)), be.Uint32(b[8:]), be.Uint32(b[12:])
 	case layoutBarrier:
 		p.Barrier = be.Uint32(b)
 	case layoutBarrierAck:

@@ -60,6 +60,8 @@ func (p *Packet) appendBody(b []byte, l Level, y Layout) []byte {
 		return append(p.appendBlock(b, p.Flags), p.Digest...)
 	case layoutBlockDesc:
 		return appendPad4(be.AppendUint32(be.AppendUint64(b, uint64(p.Sector)), p.Size))
+	case layoutFound:
+		return be.AppendUint32(be.AppendUint32(be.AppendUint64(b, uint64(p.Sector)), p.Size), p.Flags)
 	case layoutBarrier:
 		return appendPad4(be.AppendUint32(b, p.Barrier))
 	case layoutBarrierAck:

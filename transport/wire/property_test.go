@@ -90,6 +90,8 @@ func drawBlock(t *rapid.T, p *Packet, y Layout, l Level) {
 		}
 	case layoutBlockDesc:
 		p.Sector, p.Size = unit.Sector(any64.Draw(t, "sector")), any32.Draw(t, "size")
+	case layoutFound:
+		p.Sector, p.Size, p.Flags = unit.Sector(any64.Draw(t, "sector")), any32.Draw(t, "size"), any32.Draw(t, "nodes")
 	case layoutBarrier:
 		p.Barrier = any32.Draw(t, "barrier")
 	case layoutBarrierAck:

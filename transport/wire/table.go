@@ -47,6 +47,7 @@ const (
 	layoutRSReq                     // p_rs_req
 	layoutRSReqSum                  // p_rs_req, digest
 	layoutBlockDesc                 // p_block_desc
+	layoutFound                     // p_block_desc with flags in place of its padding
 	layoutOVResult                  // p_ov_result
 	layoutBarrier                   // p_barrier
 	layoutBarrierAck                // p_barrier_ack
@@ -100,6 +101,7 @@ var layouts = [...]struct {
 	layoutRSReq:       {"p_rs_req", 32},
 	layoutRSReqSum:    {"p_rs_req + digest", 32},
 	layoutBlockDesc:   {"p_block_desc", 16},
+	layoutFound:       {"urbd's found", 16},
 	layoutOVResult:    {"p_ov_result", 32},
 	layoutBarrier:     {"p_barrier", 8},
 	layoutBarrierAck:  {"p_barrier_ack", 8},
@@ -263,7 +265,7 @@ var (
 	tally     = Row{"P_TALLY", Data, ScopeVolume, layoutTally, 118, 0, 0, false}
 	absence   = Row{"P_ABSENCE", Control, ScopeConnection, layoutEmpty, 118, 0, 0, true}
 	rsSplit   = Row{"P_RS_SPLIT", Control, ScopeVolume, layoutBlockAck, 0, 0, 0, true}
-	found     = Row{"P_FOUND", Data, ScopeVolume, layoutBlockDesc, 0, 0, 0, true}
+	found     = Row{"P_FOUND", Data, ScopeVolume, layoutFound, 0, 0, 0, true}
 	rsGuessed = Row{"P_RS_GUESSED", Data, ScopeVolume, layoutBlockAck, 0, 0, 0, true}
 	rsKept    = Row{"P_RS_KEPT", Data, ScopeVolume, layoutBlockDesc, 0, 0, 0, true}
 	look      = Row{"P_LOOK", Data, ScopeVolume, layoutLook, 0, 0, 0, true}
