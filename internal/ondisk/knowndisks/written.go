@@ -25,15 +25,15 @@ func (j *judge) checkSamples(n *note) error {
 	if n == nil || n.Data.compare(j.now.Data) == different || !j.hasFinalSamples(n) {
 		return nil
 	}
-	hasChanged := func(samples []sample, size int) bool {
+	var changed []extent
+	for size, samples := range map[int][]sample{headBytes: n.Contents.Heads, sampleBytes: n.Contents.Samples} {
 		for _, then := range samples {
 			if now, err := takeSample(j.Disk, then.At, size); err == nil && now != then { // A bad sector is mended after the attach.
-				return true
+				changed = append(changed, extent{then.At, then.At + uint64(size)})
 			}
 		}
-		return false
 	}
-	if !hasChanged(n.Contents.Heads, headBytes) && !hasChanged(n.Contents.Samples, sampleBytes) {
+	if len(changed) == 0 || j.isRot(changed) {
 		return nil
 	}
 	return &Refusal{Volume: j.Volume, Kind: Written,

@@ -1,0 +1,68 @@
+package knowndisks
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/urbd/urbd/replication/checksum"
+)
+
+// This file tells one rotten block from the writes of a direct mount. The disk's checksums name the blocks that have changed,
+// and they keep such a block from being served after the attach.
+
+// extent is the range of a sample, in bytes.
+type extent struct{ from, end uint64 }
+
+// superblocks are the blocks behind a head of which a mount may change only one: that of most file systems, of JFS, and of Btrfs.
+var superblocks = []uint64{0, 32 << 10, 64 << 10}
+
+// isRot reports whether all changed samples are explained by one block that no mount would have written.
+func (j *judge) isRot(changed []extent) bool {
+	sums := j.MetaData.StoredSums()
+	if sums == nil || j.external() {
+		return false
+	}
+	var all []uint64
+	for _, e := range changed {
+		misfits, ok := j.misfitsIn(sums, e)
+		if !ok || len(misfits) != 1 {
+			return false
+		}
+		all = append(all, misfits...)
+	}
+	return len(slices.Compact(all)) == 1 && !j.mayBeSuperblock(all[0])
+}
+
+// misfitsIn returns the blocks for which the checksums do not vouch. A sample lies within one page of them.
+func (j *judge) misfitsIn(sums *checksum.Plan, e extent) (misfits []uint64, ok bool) {
+	page := sums.StoredPage(e.from, func(block []byte, at uint64) bool {
+		_, err := j.Disk.ReadAt(block, int64(at))
+		return err == nil
+	})
+	block := make([]byte, checksum.BlockBytes)
+	for at := e.from; at < e.end; at += checksum.BlockBytes {
+		if _, err := j.Disk.ReadAt(block, int64(at)); err != nil || page == nil {
+			return nil, false
+		}
+		sum := checksum.At(page, int(at%checksum.PageBytes/checksum.BlockBytes))
+		isEmpty := sum == checksum.Unknown && bytes.Count(block, []byte{0}) == len(block)
+		if !isEmpty && sum != checksum.Of(block) {
+			misfits = append(misfits, at)
+		}
+	}
+	return misfits, true
+}
+
+func (j *judge) mayBeSuperblock(at uint64) bool {
+	i := slices.IndexFunc(heads, func(head uint64) bool { return slices.Contains(superblocks, at-head) })
+	return i == 0 || i > 0 && j.mayBeContainer()
+}
+
+// mayBeContainer reports whether the disk begins with a partition table, LUKS or LVM, so that a file system may begin further in.
+func (j *judge) mayBeContainer() bool {
+	start := make([]byte, sampleBytes)
+	if _, err := j.Disk.ReadAt(start, 0); err != nil {
+		return true
+	}
+	return bytes.Equal(start[510:512], []byte{0x55, 0xaa}) || bytes.HasPrefix(start, []byte("LUKS")) || bytes.Contains(start[:2048], []byte("LABELONE"))
+}
