@@ -19,8 +19,26 @@ type Scrubs struct {
 	Latest *Scrub `json:"latest,omitempty"`
 	// Complete is the last scrub that has compared every block on all configured disks.
 	Complete *Scrub `json:"complete,omitempty"`
-	// Errand is the last --undo, --bring-back or --give-up.
+	// Errand is the last --undo, --bring-back, --give-up, or --keep of a range.
 	Errand *Scrub `json:"errand,omitempty"`
+}
+
+// LastSaved returns where the blocks are that the last repair has overwritten. That may have been an errand.
+func (all Scrubs) LastSaved() (last ScrubSaved) {
+	for _, s := range []*Scrub{all.Errand, all.Latest} {
+		if s == nil || s.Saved.ID < last.ID {
+			continue
+		}
+		saved := s.Saved
+		if saved.ID == s.ID {
+			saved.Blocks = s.Repaired
+		}
+		if saved.ID == last.ID {
+			saved.Nodes, saved.Blocks = saved.Nodes|last.Nodes, max(saved.Blocks, last.Blocks)
+		}
+		last = saved
+	}
+	return last
 }
 
 // ScrubInterval is for how long after a complete scrub "urbdadm scrub --if-due" does nothing.
@@ -47,8 +65,24 @@ type ScrubOptions struct {
 	Undo   uint64      `json:"undo,omitempty"`    // The ID of the scrub whose repairs are taken back.
 	GiveUp *ScrubPlace `json:"give-up,omitempty"` // The block that is written with zeroes if no good disk can read it.
 
+	// KeepPart is Keep for a range. It has a key of its own, so that no program takes it for a Keep of the whole resource.
+	KeepPart *ScrubKeepPart `json:"keep-part,omitempty"`
+
 	// BringBack is a block that a resync has saved. Undo is the ID of that resync then.
 	BringBack *ScrubBringBack `json:"bring-back,omitempty"`
+}
+
+// ScrubKeepPart names a range in which the copy of a node wins. Where no good disk can read a block, that node's disk may be
+// Inconsistent.
+type ScrubKeepPart struct {
+	ScrubPlace
+	Bytes uint64 `json:"bytes"`
+	Node  uint8  `json:"node"`
+}
+
+// IsErrand reports whether the options ask for work on some blocks, and not for a pass over all.
+func (o ScrubOptions) IsErrand() bool {
+	return o.Undo != 0 || o.GiveUp != nil || o.BringBack != nil || o.KeepPart != nil
 }
 
 // ScrubBringBack names a block that the resync after a crash has saved.

@@ -111,11 +111,12 @@ var (
 	badPlaces     = gauge("urbd_device_bad_places", "At how many places the disk has failed to read within a day, mended or not", ofDevice)
 
 	hasSums      = gauge("urbd_device_checksums", "Whether the disk keeps checksums", ofDevice)
-	sumsKnown    = gauge("urbd_device_checksums_known_bytes", "The blocks that have a checksum", ofDevice)
-	sumsUnlearnt = gauge("urbd_device_checksums_unlearnt_bytes", "How much may have data whose checksums are yet to be learnt, as after a crash", ofDevice)
+	sumsKnown    = gauge("urbd_device_checksums_known_bytes", "The blocks with data that have a checksum", ofDevice)
+	sumsUnlearnt = gauge("urbd_device_checksums_unlearnt_bytes", "How much was written and has no checksum yet; an upper limit after a crash", ofDevice)
 	sumsShare    = gauge("urbd_device_checksums_ratio", "The known bytes out of the known and the unlearnt ones; 1 for an empty volume", ofDevice)
 	mismatches   = counter("urbd_device_checksum_mismatches_total", "How often a read has met a block that fails its checksum", ofDevice)
 	mendedRot    = counter("urbd_device_checksum_mended_blocks_total", "Such blocks of this disk that were written again from another copy", ofDevice)
+	damagedSums  = counter("urbd_device_checksums_damaged_total", "Blocks of the checksums themselves that were found damaged on this disk", ofDevice)
 
 	backupNewest  = gauge("urbd_backup_newest_timestamp_seconds", "Of which instant the newest state of the repeated backup is, as far as this node knows", ofResource)
 	backupOverdue = gauge("urbd_backup_overdue", "Whether that state is much older than the period of the backup", ofResource)
@@ -265,6 +266,7 @@ func (s sender) checksums(d *control.Device, about []string) {
 		return
 	}
 	s.put(mismatches, float64(c.Mismatches), about...)
+	s.put(damagedSums, float64(c.Damaged), about...)
 	s.put(mendedRot, float64(c.Mended), about...)
 	if !c.IsCounting {
 		s.put(sumsKnown, float64(c.KnownBytes), about...)

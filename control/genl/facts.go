@@ -118,15 +118,20 @@ type DeviceFacts struct {
 	Confirmed      bool   `nla:"24,confirmed"`
 	ConfirmedMsAgo uint64 `nla:"25,confirmed_ms_ago"`
 
-	// HasSums says that the disk keeps checksums. SumsKnown is how much has one, and SumsUnlearnt is the size of the regions
-	// that have lost some. Both are too low unless SumsAreCounted.
+	// HasSums says that the disk keeps checksums. SumsKnown is how much data has one, and SumsUnlearnt how much has none
+	// or only a hint. Both are too low unless SumsAreCounted.
 	HasSums        bool   `nla:"48,has_sums"`
 	SumsAreCounted bool   `nla:"49,sums_are_counted"`
 	SumsKnown      uint64 `nla:"50,sums_known"`
 	SumsUnlearnt   uint64 `nla:"51,sums_unlearnt"`
-	// Mismatches counts how often a read has met a block that fails its checksum. MendedRot counts such blocks that were mended.
+	// Mismatches counts how often a read has met a block that fails its checksum.
 	Mismatches uint64 `nla:"52,mismatches"`
-	MendedRot  uint64 `nla:"53,mended_rot"`
+	// These four outlast a reboot, and belong to the disk's meta data. They count its mended blocks that were wrong and that were
+	// unreadable, and the damaged blocks of its checksums. LastFault is when one of them has grown, in seconds since 1970.
+	MendedRot        uint64 `nla:"53,mended_rot"`
+	MendedUnreadable uint64 `nla:"70,mended_unreadable"`
+	DamagedSums      uint64 `nla:"71,damaged_sums"`
+	LastFault        uint64 `nla:"72,last_fault"`
 	// RottenRanges has a bit for each range of Unreadable that the disk does read, but that fails a checksum.
 	RottenRanges uint32 `nla:"54,rotten_ranges"`
 }

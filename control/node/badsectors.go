@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -136,27 +137,45 @@ func (r *resource) logLostRot(volume int, report mend.Report) {
 			"'urbdadm checksums %s/%d --copy-out %d --to FOLDER' gives the bytes as they are", r.name(), volume, lost[0].Offset)
 }
 
-// mendRange compares a range, and with mayWrite mends its unreadable blocks from copies that agree.
+// mendRange compares a range, and with mayWrite mends the blocks that need no administrator. Where the copies go on
+// differing, the disks store a finding.
 func (r *resource) mendRange(bad volumeRange, mayWrite bool) {
 	ctx, cancel := context.WithTimeout(r.life, mendPatience)
 	defer cancel()
 	report, err := r.copiesOf(bad.Volume).Compare(ctx, mend.Range{Offset: bad.Offset, Bytes: bad.Bytes})
 	r.logLostRot(bad.Volume, report)
+	var differing []mend.Block
 	for _, b := range report.Blocks {
-		if err != nil || !mayWrite {
-			break
+		outcome := mend.Left
+		if err == nil && mayWrite {
+			outcome, err = r.scrubs.MendAside(ctx, uint32(bad.Volume), b)
 		}
-		var outcome mend.Outcome
-		switch outcome, err = r.scrubs.MendAside(ctx, uint32(bad.Volume), b); {
-		case outcome == mend.Mended && len(b.Rotten()) > 0:
-			r.log.Info().Int("volume", bad.Volume).Uint64("offset", b.Offset).Str("node_ids", fmt.Sprint(b.Rotten())).
+		switch {
+		case outcome == mend.Mended && len(b.Wrong()) > 0:
+			r.log.Info().Int("volume", bad.Volume).Uint64("offset", b.Offset).Str("node_ids", fmt.Sprint(b.Wrong())).
 				Msg("a block that failed its checksum was saved, and written again from another copy")
 		case outcome == mend.Mended:
 			r.log.Info().Int("volume", bad.Volume).Uint64("offset", b.Offset).Str("node_ids", fmt.Sprint(b.Unreadable())).
 				Msg("a block that could not be read was written again from another copy")
+		case b.Differs():
+			differing = append(differing, b)
 		}
 	}
-	if err != nil && r.life.Err() == nil {
+	if err = cmp.Or(err, r.storeFindings(ctx, bad.Volume, differing)); err != nil && r.life.Err() == nil {
 		r.log.Info().Err(err).Int("volume", bad.Volume).Msg("a bad sector is not mended yet")
 	}
+}
+
+// storeFindings has the disks store that their copies of some blocks differ.
+func (r *resource) storeFindings(ctx context.Context, volume int, blocks []mend.Block) error {
+	if len(blocks) > 0 {
+		r.log.Warn().EmbedObject(logbook.Shown).Int("volume", volume).Uint64("offset", blocks[0].Offset).Int("blocks", len(blocks)).
+			Msg("the copies differ, and stay as they are: 'urbdadm health' says what to do")
+	}
+	for _, b := range blocks {
+		if err := r.copiesOf(volume).StoreFinding(ctx, b); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -73,7 +73,7 @@ func (r *resource) examine(used map[uint32]bool) control.Resource {
 		r.addSumsFacts(&out, &x.Volumes[i])
 	}
 	for i := range s.Devices {
-		addBadSectorFacts(&out, &s.Devices[i])
+		r.addBadSectorFacts(&out, &s.Devices[i])
 	}
 	for i := range s.Conns {
 		if c := out.Connection(uint32(s.Conns[i].Peer)); c != nil {
@@ -152,12 +152,14 @@ func addVolumeFacts(r *control.Resource, v *engine.ExaminedVolume) {
 	}
 }
 
-func addBadSectorFacts(r *control.Resource, s *replication.DeviceStatus) {
-	d := r.Device(uint32(s.Vol))
+func (r *resource) addBadSectorFacts(out *control.Resource, s *replication.DeviceStatus) {
+	d := out.Device(uint32(s.Vol))
 	if d == nil {
 		return
 	}
 	f := &d.Facts
+	faults := r.scrubs.Faults(d.Volume)
+	f.MendedRot, f.MendedUnreadable, f.DamagedSums, f.LastFault = faults.Rotten, faults.Unreadable, faults.DamagedSums, uint64(max(faults.Last, 0))
 	f.UnreadableCount, f.BadPlaces = uint32(len(s.Unreadable)), uint32(s.BadPlaces)
 	for i, span := range s.Unreadable[:min(len(s.Unreadable), len(f.Unreadable)/2)] {
 		f.Unreadable[2*i], f.Unreadable[2*i+1] = uint64(span.From), uint64(span.End-span.From)

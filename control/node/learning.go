@@ -38,5 +38,5 @@ func (r *resource) addSumsFacts(out *control.Resource, v *engine.ExaminedVolume)
 	unlearnt, isSurveyed := r.scrubs.Unlearnt(d.Volume)
 	f.HasSums, f.SumsAreCounted = true, isSurveyed && v.Sums.Surveyed == v.Sums.Bytes
 	f.SumsKnown, f.SumsUnlearnt = v.Sums.Known*unit.SectorsPerBit, uint64(unit.SectorsOf(unlearnt))
-	f.Mismatches, f.MendedRot = v.Sums.Mismatches, r.scrubs.MendedRot(d.Volume)
+	f.Mismatches = v.Sums.Mismatches
 }

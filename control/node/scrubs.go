@@ -12,13 +12,17 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/jsonform"
+	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/internal/scrub"
 	"github.com/urbd/urbd/internal/scrub/mend"
 	"github.com/urbd/urbd/internal/scrub/scrubbed"
+	"github.com/urbd/urbd/internal/view/protocol"
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/disk"
 	"github.com/urbd/urbd/replication/engine"
 	"github.com/urbd/urbd/replication/look"
 	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/unit"
 )
 
 // This file connects a resource with the keeper of its scrubs.
@@ -90,6 +94,26 @@ func (x scrubbedResource) Copies(volume uint32) mend.Volume {
 	}
 }
 
+func (x scrubbedResource) BlockOnDisk(number uint32, offset uint64) ([]byte, error) {
+	r := x.r
+	block, err := r.rangeOfBlock(protocol.Block{Volume: int(number), Offset: int64(offset)})
+	if err != nil {
+		return nil, err
+	}
+	lower, err := (*disk.File)(nil), errors.New("it has no disk")
+	r.mu.Lock()
+	if i := slices.IndexFunc(r.volumes, func(v *volume) bool { return v.number == number && v.backing.Backing != nil }); i >= 0 {
+		lower, err = r.volumes[i].backing.Data.Share()
+	}
+	r.mu.Unlock()
+	if err != nil {
+		return nil, err
+	}
+	data := make([]byte, unit.BlockSize)
+	_, err = lower.ReadAt(data[:block.Bytes], int64(offset))
+	return data, errors.Join(err, lower.Close())
+}
+
 func (x scrubbedResource) Latencies(ctx context.Context) (sum scrub.Latencies, _ error) {
 	volumes, err := x.r.currentEngine().Latencies(ctx)
 	for _, v := range volumes {
@@ -112,6 +136,7 @@ func (x scrubbedResource) View() scrub.View {
 		if c.State == state.Connected {
 			v.Connected |= 1 << c.Peer
 			v.Able |= bit(c.AnswersLooks) << c.Peer
+			v.Older |= bit(c.Release < release.Current) << c.Peer
 			v.Primaries |= bit(c.Role == state.Primary) << c.Peer
 		}
 	}

@@ -3,8 +3,10 @@ package health
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/prose"
 )
 
@@ -19,18 +21,46 @@ func (j *judge) badSectors(v *volume) {
 	} else {
 		j.unreadableInScrub(v)
 	}
-	if n := v.Facts.BadPlaces; n > 0 {
-		f := v.finding(DiskErrors, Warning, "")
-		f.Reason = fmt.Sprintf("This node's disk %s has had bad sectors of %s within the last day. Places at which a read has failed: %d.", v.Info.BackingDevPath, v.target(), n)
-		if v.Facts.Mismatches > 0 {
-			f.Reason = fmt.Sprintf("This node's disk %s has given wrong data for %s within the last day, and its checksums have kept them from being served. "+
-				"Places at which a read has failed: %d. Rotten blocks that were mended: %d.", v.Info.BackingDevPath, v.target(), n, v.Facts.MendedRot)
+	j.pastFaults(v)
+}
+
+// faultsShownFor is for how long a mended fault of a disk is a warning.
+const faultsShownFor = 24 * time.Hour
+
+// pastFaults tells of the faults of this node's disk that are mended. They are a finding for a day, and then a note.
+func (j *judge) pastFaults(v *volume) {
+	facts, disk := &v.Facts, "This node's disk "+v.Info.BackingDevPath
+	var counts string
+	for _, c := range []struct {
+		what string
+		n    uint64
+	}{{"Places at which a read has failed", uint64(facts.BadPlaces)}, {"Rotten blocks that were mended", facts.MendedRot},
+		{"Unreadable blocks that were mended", facts.MendedUnreadable}, {"Damaged blocks of the checksums themselves", facts.DamagedSums}} {
+		if c.n > 0 {
+			counts += fmt.Sprintf(" %s: %d.", c.what, c.n)
 		}
-		f.Doing, f.Lately = "The daemon has mended them from another copy, or they were written since. It gives the disk up if there are very many.", true
-		f.Risk, f.causes = riskOfDiskErrors, []cause{func(other *Finding) bool { return len(v.Unreadable()) > 0 && ofKind(BadSector).of(v)(other) }}
-		f.Advise(fmt.Sprintf("Look at the disk's errors, and replace it if there are more and more. 'urbdadm scrub %s' finds and mends those that no read has met.", v.resource), j.dmesg())
-		j.add(f)
 	}
+	if isRecent := j.Now.Sub(time.Unix(int64(facts.LastFault), 0)).Abs() < faultsShownFor; facts.BadPlaces == 0 && !isRecent {
+		if counts != "" {
+			j.note("%s has had faults in %s, last at %s.%s", disk, v.target(), prose.Date(facts.LastFault), counts)
+		}
+		return
+	}
+	f := v.finding(DiskErrors, Warning, "")
+	f.Doing, f.Lately = "The daemon has mended them from another copy, or they were written since. It gives the disk up if there are very many.", true
+	switch {
+	case facts.Mismatches+facts.MendedRot > 0:
+		f.Reason = fmt.Sprintf("%s has given wrong data for %s, and has had a fault within the last day.", disk, v.target())
+	case facts.BadPlaces == 0 && facts.MendedUnreadable == 0:
+		f.Reason = fmt.Sprintf("%s has damaged the checksums of %s within the last day.", disk, v.target())
+		f.Doing = "The daemon learns those checksums again. Until then it checks their blocks against another disk."
+	default:
+		f.Reason = fmt.Sprintf("%s has had bad sectors of %s within the last day.", disk, v.target())
+	}
+	f.Reason += counts
+	f.Risk, f.causes = riskOfDiskErrors, []cause{func(other *Finding) bool { return len(v.Unreadable()) > 0 && ofKind(BadSector).of(v)(other) }}
+	f.Advise(fmt.Sprintf("Look at the disk's errors, and replace it if there are more and more. 'urbdadm scrub %s' finds and mends those that no read has met.", v.resource), j.dmesg())
+	j.add(f)
 }
 
 func (j *judge) unreadableHere(v *volume) {
@@ -49,7 +79,7 @@ func (j *judge) unreadableHere(v *volume) {
 	f.Risk = "Applications get the data from another disk, so this block has one copy less."
 	switch {
 	case len(v.goodPeers()) == 0:
-		j.explainOnlyCopy(v, &f, j.stepsToGiveUp(v, offset, isRotten))
+		j.explainOnlyCopy(v, &f, offset, isRotten)
 	case j.primaries() == 0:
 		f.Doing = "The daemon waits for a Primary, which writes the block again from another copy."
 		if j.Service.movesByItself() {
@@ -79,7 +109,8 @@ const riskOfLostBlock = "Reads of that block fail. All other blocks are served."
 
 // explainOnlyCopy fills in the finding of a block that the only good disk in reach cannot read. As long as another disk
 // may still have the block, giving it up is not the advice.
-func (j *judge) explainOnlyCopy(v *volume, f *Finding, giveUp string) {
+func (j *judge) explainOnlyCopy(v *volume, f *Finding, offset uint64, isRotten bool) {
+	giveUp := j.stepsToGiveUp(v, offset, isRotten)
 	f.Doing, f.Risk = "The daemon cannot mend the block, because no other good copy is in reach. It keeps the disk.", riskOfLostBlock
 	mayHaveIt := v.names(func(p peer) bool { return !p.client() && !isSource(p.Info.ReplState) })
 	runs := v.names(func(p peer) bool { return isSource(p.Info.ReplState) && !v.standsAtBadSector(p) })
@@ -107,14 +138,20 @@ func (v *volume) standsAtBadSector(p peer) bool {
 	return bytes > 0 && isSource(p.Info.ReplState) && p.Info.ReplState.Syncing() && p.left() > 0 && p.left()<<9 <= bytes
 }
 
-// stepsToGiveUp names the command that loses a block for good. Only an administrator can decide to run it.
+// stepsToGiveUp names every copy that is left, and last the command that loses a block for good. Only an administrator can decide to run it.
 func (j *judge) stepsToGiveUp(v *volume, offset uint64, isRotten bool) string {
 	var asItIs string
 	if isRotten {
 		asItIs = j.stepsForLostRot(v, offset)
 	}
-	return fmt.Sprintf("Write the block again, such as by restoring its file from a backup. %sOr give it up, which fills it with zeroes. %sRun on %s: urbdadm scrub --give-up %d %s",
-		asItIs, j.whatAMendNeeds(), j.Node, offset, v.target())
+	for _, name := range v.names(func(p peer) bool {
+		return !p.client() && p.conn.Info.State == genl.Connected && !p.good() && p.Info.DiskState >= genl.Inconsistent && p.Info.DiskState != genl.DUnknown
+	}) {
+		asItIs += fmt.Sprintf("The disk of %s has a copy of the block, which may be older, or empty if that disk is new. 'urbdadm scrub %s --keep %[1]s --offset %[3]d' takes it. ",
+			name, v.target(), offset)
+	}
+	return fmt.Sprintf("Write the block again, such as by restoring its file from a backup. %s%sOnly if no copy is of use, give the block up, which fills it with zeroes. "+
+		"Run on %s: urbdadm scrub --give-up %d %s", asItIs, j.whatAMendNeeds(), j.Node, offset, v.target())
 }
 
 func contains(b control.ScrubBlocks, offset uint64) bool {

@@ -9,19 +9,20 @@ import (
 )
 
 // This file tells how far the stored checksums protect this node's disk. None of that is a finding: a block without a
-// checksum is served as any disk would serve it.
+// checksum is checked against another disk, and mostly gets one soon.
 
 // Checksums are the figures of a disk that keeps checksums.
 type Checksums struct {
 	// IsCounting says that the daemon is still reading what the disk has. The next three fields are too low until then.
 	IsCounting bool   `json:"counting,omitempty"`
-	KnownBytes uint64 `json:"known-bytes"` // The blocks that have a checksum.
-	// UnlearntBytes is how much may have data without a checksum, because of a crash, a resize or a new beginning.
+	KnownBytes uint64 `json:"known-bytes"` // The blocks with data that have a checksum.
+	// UnlearntBytes is how much was written and has no checksum yet. After a crash or a new beginning it is an upper limit.
 	UnlearntBytes uint64 `json:"unlearnt-bytes"`
 	// Share is KnownBytes out of the sum of both. Empty blocks need no checksum, so it is 1 for an empty volume.
 	Share      float64 `json:"share"`
 	Mismatches uint64  `json:"mismatches"` // How often a read has met a block that fails its checksum.
 	Mended     uint64  `json:"mended"`     // How many such blocks were written again from another copy.
+	Damaged    uint64  `json:"damaged"`    // How many blocks of the checksums themselves were found damaged.
 }
 
 // ChecksumsOf returns the figures of a volume's disk, or nil if it keeps no checksums.
@@ -32,7 +33,7 @@ func ChecksumsOf(d *control.Device) *Checksums {
 	}
 	known := min(f.SumsKnown, d.Stats.Size)
 	c := &Checksums{IsCounting: !f.SumsAreCounted, KnownBytes: known << 9, UnlearntBytes: min(f.SumsUnlearnt, d.Stats.Size-known) << 9,
-		Share: 1, Mismatches: f.Mismatches, Mended: f.MendedRot}
+		Share: 1, Mismatches: f.Mismatches, Mended: f.MendedRot, Damaged: f.DamagedSums}
 	if c.UnlearntBytes > 0 {
 		c.Share = float64(c.KnownBytes) / float64(c.KnownBytes+c.UnlearntBytes)
 	}
@@ -51,22 +52,20 @@ func (j *judge) checksums(v *volume) {
 	case c.IsCounting:
 		text += " keeps checksums, which the daemon is counting."
 	case c.UnlearntBytes == 0:
-		text += fmt.Sprintf(" keeps checksums, and has lost none (100 %%). %s have one. The rest is empty, or was written in parts of 4 KiB since the last scrub.",
-			prose.Size(c.KnownBytes))
+		text += fmt.Sprintf(" keeps checksums, and has lost none (100 %%). All %s with data have one.", prose.Size(c.KnownBytes))
 	default:
-		text += fmt.Sprintf(" keeps checksums for %s of the blocks that may need one, and has yet to learn those of up to %s. %s",
+		text += fmt.Sprintf(" keeps checksums for %s of the blocks that may have data, and has yet to learn those of up to %s. %s",
 			prose.Share(c.KnownBytes, c.KnownBytes+c.UnlearntBytes), prose.Size(c.UnlearntBytes), j.howSumsAreLearnt(v))
 	}
-	if c.Mismatches+c.Mended > 0 {
-		text += fmt.Sprintf(" Reads that have met a block which fails its checksum: %d. Such blocks that were mended: %d.", c.Mismatches, c.Mended)
+	if c.Mismatches > 0 {
+		text += fmt.Sprintf(" Reads that have met a block which fails its checksum: %d.", c.Mismatches)
 	}
 	j.note("%s", text)
 }
 
 func (j *judge) howSumsAreLearnt(v *volume) string {
 	switch {
-	case v.copies() == 1:
-		return fmt.Sprintf("There is no other disk to compare them with. 'urbdadm scrub %s' takes the blocks as they are.", v.resource)
+	case v.copies() == 1: // No other disk can know better.
 	case !j.canScrub(v):
 		return "Beside kernel DRBD a block gets its checksum only when it is written or resynced."
 	case v.Info.DiskState != genl.UpToDate || len(v.goodPeers()) == 0:

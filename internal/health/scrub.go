@@ -142,19 +142,22 @@ func (j *judge) differencesOfScrub(v *volume) {
 	if slices.ContainsFunc(blocks, func(b control.ScrubBlocks) bool { return b.ByChecksum }) {
 		f.Reason += " A copy that fits its checksum counts as a majority against copies that have none."
 	}
-	f.Doing, f.Risk = "The daemon overwrites no readable copy by itself. This finding stays until the next scrub.", riskOfDifferences
+	f.Doing, f.Risk = doingAboutDifferences+" This finding stays until the next scrub or a repair.", riskOfDifferences
 	if s.State == control.ScrubAsking {
 		f.Advise("So many blocks differ that the majority may be wrong, because a resync can spread damage. Find out which copy is right. " +
 			"To decide, run at a terminal: urbdadm scrub --repair " + j.r.Name)
 	} else {
 		// --keep would also overrule the majority of the blocks that are not listed, so it is advised only after a repair.
 		hasRepaired := s.Options.Repair && s.HadPrimary && s.State == control.ScrubFinished
-		j.adviseOnDifferences(v, &f, outvoted != 0 || v.copies() > 2 && !hasRepaired)
+		j.adviseOnDifferences(v, &f, outvoted != 0 || v.copies() > 2 && !hasRepaired, control.ByteRange{Offset: blocks[0].Offset, Bytes: blocks[0].Bytes})
 	}
 	j.add(f)
 }
 
-const riskOfDifferences = "Applications may read wrong data, or other data after a failover."
+const (
+	riskOfDifferences     = "Applications may read wrong data, or other data after a failover."
+	doingAboutDifferences = "The daemon overwrites a readable copy by itself only if a checksum shows it to be wrong."
+)
 
 // namesOf returns the names of a set of node-ids.
 func (j *judge) namesOf(nodes uint32) (names []string) {
@@ -173,7 +176,8 @@ func (j *judge) namesOf(nodes uint32) (names []string) {
 }
 
 // adviseOnDifferences names the scrub that makes the copies equal. Only a majority decides without an administrator.
-func (j *judge) adviseOnDifferences(v *volume, f *Finding, mayHaveMajority bool) {
+// first is the first range that differs. It is empty if the daemon does not tell it.
+func (j *judge) adviseOnDifferences(v *volume, f *Finding, mayHaveMajority bool, first control.ByteRange) {
 	if s := j.scrubbed.Latest; s != nil && s.State == control.ScrubRunning && (s.Options.Repair || s.Options.Keep != nil) {
 		f.Doing, f.Mending = progressOf(s)+" It repairs the blocks.", true
 		f.Advise(nextNothing)
@@ -194,8 +198,13 @@ func (j *judge) adviseOnDifferences(v *volume, f *Finding, mayHaveMajority bool)
 		if v.copies() == 2 {
 			why = "Two disks cannot outvote each other."
 		}
-		f.Advise(fmt.Sprintf("%s%s Find out which node has the right data. %sTo overwrite the others with its blocks, run on %s: urbdadm scrub --keep NODE %s",
-			wait, why, j.whatAMendNeeds(), j.Node, j.r.Name))
+		var forOne string
+		if first.Bytes > 0 {
+			forOne = fmt.Sprintf("'urbdadm checksums %s --copy-out %d --length %d --to FOLDER' gives you each copy of the first range, and "+
+				"'urbdadm scrub %[1]s --keep NODE --offset %[2]d --length %[3]d' chooses one for that range alone. ", v.target(), first.Offset, first.Bytes)
+		}
+		f.Advise(fmt.Sprintf("%s%s Find out which node has the right data. %s%sTo overwrite the others with its blocks wherever they differ, run on %s: urbdadm scrub --keep NODE %s",
+			wait, why, j.whatAMendNeeds(), forOne, j.Node, j.r.Name))
 	case wait != "":
 		f.Advise(wait + j.whatAMendNeeds() + adviceText(majorityWins, []Command{repair}))
 	default:

@@ -9,7 +9,7 @@ import (
 	"github.com/urbd/urbd/internal/prose"
 )
 
-// This file explains the blocks in which a verify has found two disks to differ.
+// This file explains the blocks in which a verify, or the daemon by itself, has found two disks to differ.
 
 // foundByVerify is the finding for blocks that the daemon keeps apart from what a resync owes. It stays while the peer
 // is away. A scrub that has found differences too knows more, because it has compared all disks.
@@ -20,7 +20,7 @@ func (j *judge) foundByVerify(v *volume) {
 	}
 	first := peers[0]
 	f := v.finding(BlocksDiffer, Warning, first.name())
-	f.Reason = fmt.Sprintf("A verify has found that %s of %s differ on %s", prose.Sectors(first.Stats.Found), v.target(), first.name())
+	f.Reason = fmt.Sprintf("A comparison has found that %s of %s differ on %s", prose.Sectors(first.Stats.Found), v.target(), first.name())
 	exposed := first
 	for _, p := range peers[1:] {
 		f.Reason += fmt.Sprintf(", and %s on %s", prose.Sectors(p.Stats.Found), p.name())
@@ -30,13 +30,17 @@ func (j *judge) foundByVerify(v *volume) {
 		}
 	}
 	f.Reason += "."
-	f.Doing = "The daemon overwrites no readable copy by itself. " + whatKeepsBothVersions(exposed)
+	part := control.ByteRange{Offset: first.Stats.FirstFound << 9, Bytes: first.Stats.FirstFoundSize << 9}
+	if part.Bytes > 0 {
+		f.Reason += fmt.Sprintf(" The first are at offset %d.", part.Offset)
+	}
+	f.Doing = doingAboutDifferences + " " + whatKeepsBothVersions(exposed)
 	if s := j.scrubbed.Complete; s != nil && s.Repaired > 0 { // A reboot may have widened the finding to blocks that no repair writes.
 		f.Doing += fmt.Sprintf(" If a scrub has repaired the blocks since, 'urbdadm verify --wait %s' ends this finding.", v.resource)
 	}
 	f.Risk, f.causes = riskOfDifferences, []cause{ofKind(BlocksDiffer).here().of(v)}
 	if j.canScrub(v) {
-		j.adviseOnDifferences(v, &f, v.copies() > 2)
+		j.adviseOnDifferences(v, &f, v.copies() > 2, part)
 	} else {
 		f.Advise(j.stepsToChoose(v, first))
 	}
@@ -103,7 +107,7 @@ func NotesOnDifferences(r *control.Resource) (notes []string) {
 		v := volumeOf(r, &r.Devices[i])
 		for _, p := range v.peers {
 			if p.Stats.Found != 0 {
-				notes = append(notes, fmt.Sprintf("A verify has found that %s of %s differ on %s. %s While this node is stopped, its version is out of reach. See: urbdadm health %s",
+				notes = append(notes, fmt.Sprintf("A comparison has found that %s of %s differ on %s. %s While this node is stopped, its version is out of reach. See: urbdadm health %s",
 					prose.Sectors(p.Stats.Found), v.target(), p.name(), whatKeepsBothVersions(p), r.Name))
 			}
 			if p.Stats.Owed() != 0 && p.Info.ReplState == genl.Established && p.good() && v.good() {

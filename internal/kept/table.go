@@ -44,6 +44,7 @@ var (
 	Verifies     = add(Row{Root: VarLib, Pattern: "verifies/NAME.json", AtRename: Follows, AtEnd: Removed})
 	Scrubs       = add(Row{Root: VarLib, Pattern: "scrub/NAME", AtRename: Follows, AtEnd: Spared})
 	ScrubRecord  = add(Row{Root: VarLib, Pattern: "scrub/NAME/record.json", AtEnd: Removed})
+	DiskFaults   = add(Row{Root: VarLib, Pattern: "scrub/NAME/faults.json", AtEnd: Removed})
 	Resyncs      = add(Row{Root: VarLib, Pattern: "scrub/NAME/resyncs", AtEnd: Removed}) // Nobody has asked for these blocks.
 	SplitBrain   = add(Row{Root: VarLib, Pattern: "split-brain/NAME-VOLUME-DATE.blocks", AtRename: Follows, AtEnd: Spared})
 	Copies       = add(Row{Root: VarLib, Pattern: "copies/NAME", AtRename: Follows, AtEnd: Removed})

@@ -27,6 +27,8 @@ const (
 type SavedBlock struct {
 	control.ScrubPlace
 	Resync uint64 `json:"resync"`
+	// IsOnDisk asks instead for the one copy that the node's disk has now.
+	IsOnDisk bool `json:"is-on-disk,omitempty"`
 }
 
 // Piece is a part of the answer to Note.Wanted. All pieces together are the source's copy, followed by the saved one.
@@ -42,14 +44,8 @@ type Piece struct {
 func (j *job) bringBack(ctx context.Context) error {
 	j.s.Repaired, j.s.Left = 0, 0
 	o := j.s.Options.BringBack
-	wanted := SavedBlock{o.ScrubPlace, j.s.Options.Undo}
-	var both []byte
-	var err error
-	if o.Node == j.view.Self {
-		both, err = aside(ctx, func() ([]byte, error) { return readCopies(j.view.dir(), wanted) })
-	} else {
-		both, err = j.fetchCopies(ctx, o.Node, wanted)
-	}
+	wanted := SavedBlock{ScrubPlace: o.ScrubPlace, Resync: j.s.Options.Undo}
+	both, err := j.copiesFrom(ctx, o.Node, wanted)
 	if err != nil {
 		return fmt.Errorf("%s cannot give the saved block: %w", j.view.name(o.Node), err)
 	}
@@ -68,9 +64,20 @@ func (j *job) bringBack(ctx context.Context) error {
 	})
 }
 
-// readCopies returns the source's copy of a block, followed by the saved one.
-func readCopies(scrubs string, wanted SavedBlock) ([]byte, error) {
-	b, _, err := rescued.Find(rescued.Dir(scrubs), wanted.Resync, wanted.ScrubPlace)
+// copiesFrom returns what readCopies returns on some node.
+func (j *job) copiesFrom(ctx context.Context, node uint8, wanted SavedBlock) ([]byte, error) {
+	if node == j.view.Self {
+		return aside(ctx, func() ([]byte, error) { return j.k.readCopies(wanted) })
+	}
+	return j.fetchCopies(ctx, node, wanted)
+}
+
+// readCopies returns the source's copy of a block, followed by the saved one, or else the block on our disk.
+func (k *Keeper) readCopies(wanted SavedBlock) ([]byte, error) {
+	if wanted.IsOnDisk {
+		return k.res.BlockOnDisk(wanted.Volume, wanted.Offset)
+	}
+	b, _, err := rescued.Find(rescued.Dir(k.res.View().dir()), wanted.Resync, wanted.ScrubPlace)
 	for _, loser := range b.Losers {
 		return slices.Concat(b.Winner, loser), nil
 	}
@@ -118,7 +125,7 @@ func (k *Keeper) takeBlockNote(from uint8, n Note) {
 }
 
 func (k *Keeper) giveCopies(to uint8, wanted SavedBlock) {
-	both, err := readCopies(k.res.View().dir(), wanted)
+	both, err := k.readCopies(wanted)
 	k.isGiving.Store(false)
 	ctx, cancel := context.WithTimeout(context.Background(), piecePatience)
 	defer cancel()

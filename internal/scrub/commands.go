@@ -21,12 +21,12 @@ func (k *Keeper) Begin(o control.ScrubOptions, anew bool) error {
 	defer k.mu.Unlock()
 	all := k.shown(&view)
 	if all.Errand != nil && all.Errand.State == control.ScrubRunning {
-		return errors.New("an --undo, a --bring-back or a --give-up is running. Wait for its end, or end it with --stop")
+		return errors.New("an --undo, a --bring-back, a --give-up or a --keep of a range is running. Wait for its end, or end it with --stop")
 	}
 	if err := view.checkPrograms(); err != nil {
 		return fmt.Errorf("%w. Upgrade that node, or compare two disks with 'urbdadm verify'", err)
 	}
-	if isErrand(o) {
+	if o.IsErrand() {
 		return k.beginErrand(&view, all, o)
 	}
 	if err := view.checkDisks(); err != nil {
@@ -47,7 +47,7 @@ func (k *Keeper) Begin(o control.ScrubOptions, anew bool) error {
 		s.Options.Many = s.Options.Many || goesOn && o.Many
 		k.known.Latest = &s
 	default:
-		k.known.Latest = newScrub(last, o, view.Self)
+		k.known.Latest = newScrub(all, o, view.Self)
 		_, k.known.Latest.Total = view.measure(control.ScrubPlace{})
 	}
 	return nil
@@ -57,23 +57,16 @@ func isSameJob(a, b control.ScrubOptions) bool {
 	return a.Repair == b.Repair && (a.Keep == nil) == (b.Keep == nil) && (a.Keep == nil || *a.Keep == *b.Keep)
 }
 
-// newScrub returns the scrub that follows last, which may be nil.
-func newScrub(last *control.Scrub, o control.ScrubOptions, node uint8) *control.Scrub {
+// newScrub returns the next scrub or errand. Its ID is above those of both kinds, because it names the files of saved blocks.
+func newScrub(all control.Scrubs, o control.ScrubOptions, node uint8) *control.Scrub {
 	now := time.Now().Unix()
-	s := &control.Scrub{ID: uint64(now), Node: node, Options: o, State: control.ScrubRunning, Begun: now}
-	if last != nil {
-		s.ID, s.Saved = max(s.ID, last.ID+1), savedBy(last)
+	s := &control.Scrub{ID: uint64(now), Node: node, Options: o, State: control.ScrubRunning, Begun: now, Saved: all.LastSaved()}
+	for _, last := range []*control.Scrub{all.Latest, all.Errand} {
+		if last != nil {
+			s.ID = max(s.ID, last.ID+1)
+		}
 	}
 	return s
-}
-
-// savedBy returns what the scrubs that follow s have to know of the saved blocks.
-func savedBy(s *control.Scrub) control.ScrubSaved {
-	saved := s.Saved
-	if saved.ID == s.ID {
-		saved.Blocks = s.Repaired
-	}
-	return saved
 }
 
 func (k *Keeper) beginErrand(view *View, all control.Scrubs, o control.ScrubOptions) error {
@@ -81,7 +74,7 @@ func (k *Keeper) beginErrand(view *View, all control.Scrubs, o control.ScrubOpti
 	switch {
 	case !ok:
 		return errors.New("this writes to the volume, so it needs exactly one Primary. Make one node Primary with 'urbdadm primary'")
-	case o.Undo != 0 && all.Latest.IsActive() && overwrites(all.Latest.Options):
+	case (o.Undo != 0 || o.KeepPart != nil) && all.Latest.IsActive() && overwrites(all.Latest.Options):
 		return errors.New("a repair is under way. End it with --stop first")
 	}
 	if p := o.GiveUp; p != nil {
@@ -89,10 +82,12 @@ func (k *Keeper) beginErrand(view *View, all control.Scrubs, o control.ScrubOpti
 			return fmt.Errorf("volume %d has no offset %d. Give the offset in bytes, as 'urbdadm health' prints it", p.Volume, p.Offset)
 		}
 	}
-	k.known.Errand = newScrub(all.Errand, o, primary)
-	if all.Latest != nil {
-		k.known.Errand.Saved = savedBy(all.Latest)
+	if o.KeepPart != nil {
+		if err := checkKeepPart(view, *o.KeepPart, primary); err != nil {
+			return err
+		}
 	}
+	k.known.Errand = newScrub(all, o, primary)
 	return nil
 }
 

@@ -17,7 +17,7 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file has the two errands: it takes a repair back, and gives a lost block up.
+// This file has two errands: it takes a repair back, and gives a lost block up.
 
 // insist repeats f while it is interrupted. An errand does not wait for long, because its administrator does.
 func insist(ctx context.Context, f func() error) (err error) {
@@ -57,25 +57,33 @@ func (j *job) giveUp(ctx context.Context) error {
 	})
 }
 
-// withoutLostBlock returns the next version of a complete scrub, in which the block at a place is no longer lost.
-func withoutLostBlock(s control.Scrub, p control.ScrubPlace) *control.Scrub {
-	from := p.Offset - p.Offset%unit.BlockSize
-	end := from + unit.BlockSize
+// withoutBlocks returns the next version of a complete scrub, which no longer lists some of the blocks that a range touches.
+func withoutBlocks(s control.Scrub, p control.ScrubPlace, size uint64, isMended func(control.ScrubBlocks) bool) *control.Scrub {
+	from, end := wholeBlocks(p.Offset, size)
 	var blocks []control.ScrubBlocks
+	var gone []uint64 // The sectors of one block may be listed apart.
 	for _, b := range s.Blocks {
-		if !b.IsLost || b.Volume != p.Volume || b.Offset >= end || b.Offset+b.Bytes <= from {
+		if !isMended(b) || b.Volume != p.Volume || b.Offset >= end || b.Offset+b.Bytes <= from {
 			blocks = append(blocks, b)
 			continue
+		}
+		for at := max(b.Offset, from) / unit.BlockSize; at*unit.BlockSize < min(b.Offset+b.Bytes, end); at++ {
+			gone = append(gone, at)
 		}
 		before, after := b, b
 		before.Bytes = from - min(from, b.Offset)
 		after.Offset, after.Bytes = end, max(end, b.Offset+b.Bytes)-end
 		blocks = append(blocks, slices.DeleteFunc([]control.ScrubBlocks{before, after}, func(b control.ScrubBlocks) bool { return b.Bytes == 0 })...)
 	}
-	if !slices.Equal(blocks, s.Blocks) {
-		s.Blocks, s.Left, s.Step = blocks, s.Left-min(s.Left, 1), s.Step+1
+	if len(gone) > 0 {
+		s.Blocks, s.Left, s.Step = blocks, s.Left-min(s.Left, uint64(len(slices.Compact(gone)))), s.Step+1
 	}
 	return &s
+}
+
+// wholeBlocks rounds a range outward.
+func wholeBlocks(offset, size uint64) (from, end uint64) {
+	return offset / unit.BlockSize * unit.BlockSize, (offset + size + unit.BlockSize - 1) / unit.BlockSize * unit.BlockSize
 }
 
 // undo writes back the copies that a scrub has overwritten. Repaired counts them. Left counts the blocks that have been

@@ -231,3 +231,7 @@ func (c *cluster) copyOf(node uint8, r look.Request, data []byte) look.Copy {
 	}
 	return look.Copy{Node: node, Sum: sha256.Sum256(content)}
 }
+
+func (m member) BlockOnDisk(_ uint32, offset uint64) ([]byte, error) {
+	return bytes.Repeat([]byte{m.c.at(offset)[m.self]}, block), nil
+}

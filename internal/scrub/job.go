@@ -84,6 +84,8 @@ func (j *job) run(ctx context.Context) {
 		err = j.bringBack(ctx)
 	case o.Undo != 0:
 		err = j.undo(ctx)
+	case o.KeepPart != nil:
+		err = j.keepPart(ctx)
 	case o.GiveUp != nil:
 		err = j.giveUp(ctx)
 	default:
@@ -107,7 +109,7 @@ func (j *job) run(ctx context.Context) {
 }
 
 func (j *job) report() {
-	if mended := j.k.mends.takeAside(); !isErrand(j.s.Options) {
+	if mended := j.k.mends.takeAside(); !j.s.Options.IsErrand() {
 		j.count(mended)
 	}
 	j.s.Step++

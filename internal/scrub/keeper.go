@@ -28,6 +28,7 @@ type Keeper struct {
 	many uint64 // It is manyBlocks, except in tests.
 
 	mends    mends
+	faults   faultBook
 	learning learning
 
 	pieces   chan Piece  // What a peer has sent of a saved block.
@@ -49,23 +50,24 @@ type Keeper struct {
 
 // NewKeeper returns a keeper that does nothing until Run is called.
 func NewKeeper(res Resource, home *kept.Home, turn Turn, log zerolog.Logger) *Keeper {
-	k := &Keeper{res: res, log: log, many: manyBlocks, mends: newMends(),
+	k := &Keeper{res: res, log: log, many: manyBlocks, mends: newMends(), faults: faultBook{home: home, log: log, volumes: map[uint32]diskFaults{}},
 		learning: learning{turn: turn, pacer: &pacer{latencies: res.Latencies}, learners: map[uint32]*learner{}, spans: map[peerDisk]*askedSpan{}},
 		pieces:   make(chan Piece, mostPieces), stamps: gossip.Stamps{}, early: map[uint8]*control.Scrub{}}
 	k.Keeper = gossip.New[Note, control.Scrubs](gossip.Record[Note]{Name: "the record of the scrubs", Home: home, Row: kept.ScrubRecord,
-		Log: log, Lock: &k.mu, Send: res.Send, Step: k.step, Load: func(read func(any) error) { k.shelve(loadRecord(read, home, log)) }})
+		Log: log, Lock: &k.mu, Send: res.Send, Step: k.step, Load: func(read func(any) error) {
+			k.shelve(loadRecord(read, home, log))
+			k.faults.load()
+		}})
 	return k
 }
 
 // Take takes a peer's note. It does not block.
 func (k *Keeper) Take(from uint8, n Note) {
 	k.takeBlockNote(from, n)
+	k.takeMendNote(n)
 	k.mu.Lock()
 	if n.Span != nil {
 		k.takeSpan(from, *n.Span)
-	}
-	if n.MendedRot != nil {
-		k.mends.countOwnRot(*n.MendedRot)
 	}
 	n.Scrubs = withoutAbsurd(n.Scrubs)
 	merge(&k.known, control.Scrubs{Since: n.Since, Latest: n.Latest, Errand: n.Errand})
@@ -120,6 +122,7 @@ func (k *Keeper) Run(ctx context.Context) {
 	k.learning.tasks.Wait()
 	k.storeRecord(true)
 	k.Close()
+	k.faults.close(k.Loaded())
 }
 
 func (k *Keeper) step(ctx context.Context) {
@@ -226,7 +229,7 @@ func (k *Keeper) steer(ctx context.Context, view *View) {
 	}
 	*view = k.res.View() // A job must not begin with a view that is older than its command.
 	// A node that does not see all disks may have an old record, so it leaves the record as it is.
-	if view.runner(due) != view.Self || !isErrand(due.Options) && view.checkDisks() != nil {
+	if view.runner(due) != view.Self || !due.Options.IsErrand() && view.checkDisks() != nil {
 		return
 	}
 	s := *due
@@ -244,10 +247,13 @@ func (k *Keeper) report(s control.Scrub) {
 	k.mu.Lock()
 	switch {
 	case s.State != control.ScrubFinished:
-	case !isErrand(s.Options):
+	case !s.Options.IsErrand():
 		news.Complete = &s
 	case s.Options.GiveUp != nil && k.known.Complete != nil && s.Left == 0:
-		news.Complete = withoutLostBlock(*k.known.Complete, *s.Options.GiveUp)
+		news.Complete = withoutBlocks(*k.known.Complete, *s.Options.GiveUp, 1, func(b control.ScrubBlocks) bool { return b.IsLost })
+	case s.Options.KeepPart != nil && k.known.Complete != nil && s.Left == 0:
+		part := s.Options.KeepPart
+		news.Complete = withoutBlocks(*k.known.Complete, part.ScrubPlace, part.Bytes, func(control.ScrubBlocks) bool { return true })
 	}
 	merge(&k.known, news)
 	k.mu.Unlock()

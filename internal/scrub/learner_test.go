@@ -156,10 +156,10 @@ func TestAScrubReplacesTheLearning(t *testing.T) {
 func TestRotIsMendedAndSavedApartFromARepair(t *testing.T) {
 	inCluster(t, 8*mib, 8*mib, func(t *testing.T, c *cluster) {
 		c.startSums(1)
-		c.change(func() { c.disks[1][0], c.disks[2][5*mib] = 1, 2 })
+		c.change(func() { c.disks[1][0], c.disks[1][5*mib], c.sums[1].known[5*mib] = 1, 2, 2 })
 		c.begin(0, repair)
 		s := c.await(0, slotComplete, control.ScrubFinished)
-		if s.Mended != 1 || s.Repaired != 1 || s.Checksums.MendedOn != 2 || c.keepers[1].MendedRot(0) != 1 || c.keepers[0].MendedRot(0) != 0 {
+		if s.Mended != 1 || s.Repaired != 1 || s.Checksums.MendedOn != 2 || c.keepers[1].Faults(0).Rotten != 1 || c.keepers[0].Faults(0) != (Faults{}) {
 			t.Errorf("%+v", s)
 		}
 		c.begin(0, control.ScrubOptions{Undo: s.ID})

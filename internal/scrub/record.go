@@ -14,13 +14,15 @@ import (
 // Note is what a keeper tells a peer. It has at most one scrub.
 type Note struct {
 	control.Scrubs
-	// Span is about the learning of checksums. MendedRot names a volume in which the receiver had a rotten block.
-	Span      *Span   `json:"lesson,omitempty"` // 0.5 knows it by this key.
-	MendedRot *uint32 `json:"mended-rot,omitempty"`
+	// Span is about the learning of checksums.
+	Span *Span `json:"lesson,omitempty"` // 0.5 knows it by this key.
+	// These two name a volume in which a block of the receiver's disk was mended, because it was wrong or unreadable.
+	MendedRot        *uint32 `json:"mended-rot,omitempty"`
+	MendedUnreadable *uint32 `json:"mended-unreadable,omitempty"`
 	// IsHello says that the sender has just met the receiver, and wants to be told everything.
 	IsHello bool `json:"is-hello,omitempty"`
 
-	// Wanted asks for a block that the receiver has saved in a resync, and Piece is a part of the answer.
+	// Wanted asks for a block that the receiver has saved in a resync or has on its disk, and Piece is a part of the answer.
 	Wanted *SavedBlock `json:"wanted,omitempty"`
 	Piece  *Piece      `json:"piece,omitempty"`
 }
@@ -40,14 +42,10 @@ func (s slot) in(all *control.Scrubs) **control.Scrub {
 }
 
 func slotOf(o control.ScrubOptions) slot {
-	if isErrand(o) {
+	if o.IsErrand() {
 		return slotErrand
 	}
 	return slotLatest
-}
-
-func isErrand(o control.ScrubOptions) bool {
-	return o.Undo != 0 || o.GiveUp != nil || o.BringBack != nil
 }
 
 func overwrites(o control.ScrubOptions) bool { return o.Repair || o.Keep != nil }
@@ -74,7 +72,7 @@ func withoutAbsurd(all control.Scrubs) control.Scrubs {
 		if s == nil {
 			continue
 		}
-		fitsSlot := isErrand(s.Options) == (slot == slotErrand) && (slot != slotComplete || s.State == control.ScrubFinished)
+		fitsSlot := s.Options.IsErrand() == (slot == slotErrand) && (slot != slotComplete || s.State == control.ScrubFinished)
 		if !fitsSlot || s.ID > highestID || s.Node >= 32 || !slices.Contains(states, s.State) {
 			*slot.in(&all) = nil
 		}

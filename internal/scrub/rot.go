@@ -3,6 +3,7 @@ package scrub
 import (
 	"context"
 	"reflect"
+	"slices"
 	"sync"
 	"time"
 
@@ -21,13 +22,12 @@ type mends struct {
 	last      scrubbed.Block // A scrub and MendAside often meet at one block, which is saved only once.
 
 	mu         sync.Mutex
-	aside      tally             // What MendAside has mended since the job's last report.
-	ownRot     map[uint32]uint64 // By volume, how many rotten blocks of our disk were mended.
-	cannotSave bool              // The last rotten copy could not be saved, and the log says so.
+	aside      tally // What MendAside has mended since the job's last report.
+	cannotSave bool  // The last rotten copy could not be saved, and the log says so.
 }
 
 func newMends() mends {
-	return mends{asideTurn: make(chan struct{}, 1), saveTurn: make(chan struct{}, 1), ownRot: map[uint32]uint64{}}
+	return mends{asideTurn: make(chan struct{}, 1), saveTurn: make(chan struct{}, 1)}
 }
 
 // tally counts mended blocks.
@@ -38,7 +38,7 @@ type tally struct {
 
 func (t *tally) add(b mend.Block) {
 	t.blocks++
-	if nodes := b.Rotten(); len(nodes) > 0 {
+	if nodes := b.Wrong(); len(nodes) > 0 {
 		t.rotten++
 		t.rottenOn |= nodeSet(nodes...)
 	}
@@ -51,12 +51,6 @@ func (m *mends) takeAside() (t tally) {
 	return t
 }
 
-func (m *mends) countOwnRot(volume uint32) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.ownRot[volume]++
-}
-
 func take(ctx context.Context, turn chan struct{}) error {
 	select {
 	case turn <- struct{}{}:
@@ -66,7 +60,7 @@ func take(ctx context.Context, turn chan struct{}) error {
 	}
 }
 
-// MendAside mends an unreadable or rotten block outside of a scrub. The daemon does so as soon as a read has met the block, so
+// MendAside mends a block that is not disputed, outside of a scrub. The daemon does so as soon as a read has met the block, so
 // it is often quicker than the scrub whose read that was. The scrub counts the block all the same.
 func (k *Keeper) MendAside(ctx context.Context, volume uint32, b mend.Block) (mend.Outcome, error) {
 	if err := take(ctx, k.mends.asideTurn); err != nil {
@@ -91,23 +85,44 @@ func (k *Keeper) awaitMendAside(ctx context.Context) error {
 	return err
 }
 
-// mend mends a block. Rotten copies are saved apart from those of a repair, so that its undo does not bring rot back.
+// mend mends a block. The policy counts only in a dispute. Other wrong copies are saved apart from those of a repair, so that
+// its undo does not bring rot back.
 func (k *Keeper) mend(ctx context.Context, volume uint32, copies mend.Volume, b mend.Block, p mend.Policy) (mend.Outcome, error) {
-	if !b.Differs() {
+	if !b.IsDisputed() {
+		p.Keep = nil
 		p.Save = func(c mend.Change) error { return k.saveRotten(ctx, scrubbed.Block{Volume: volume, Change: c}) }
 	}
 	outcome, err := copies.Mend(ctx, b, p)
 	if outcome != mend.Mended {
 		return outcome, err
 	}
-	for _, node := range b.Rotten() {
-		if node == k.lastView().Self {
-			k.mends.countOwnRot(volume)
-		} else if err := k.res.Send(ctx, node, Note{MendedRot: &volume}); err != nil {
+	for _, c := range b.Copies {
+		var n Note
+		switch {
+		case slices.Contains(b.Wrong(), c.Node):
+			n.MendedRot = &volume
+		case c.IsUnreadable:
+			n.MendedUnreadable = &volume
+		default:
+			continue
+		}
+		if c.Node == k.lastView().Self {
+			k.takeMendNote(n)
+		} else if err := k.res.Send(ctx, c.Node, n); err != nil {
 			k.log.Debug().Err(err).Msg("a peer was not told that its block is mended")
 		}
 	}
 	return outcome, nil
+}
+
+// takeMendNote counts a block of our disk that was mended. It does not block.
+func (k *Keeper) takeMendNote(n Note) {
+	if n.MendedRot != nil {
+		k.countFaults(*n.MendedRot, Faults{Rotten: 1})
+	}
+	if n.MendedUnreadable != nil {
+		k.countFaults(*n.MendedUnreadable, Faults{Unreadable: 1})
+	}
 }
 
 func (k *Keeper) lastView() View {
@@ -147,11 +162,4 @@ func (k *Keeper) saveRotten(ctx context.Context, b scrubbed.Block) error {
 	}
 	m.cannotSave = err != nil
 	return err
-}
-
-// MendedRot returns how many rotten blocks of our disk of a volume were mended since the resource came up.
-func (k *Keeper) MendedRot(volume uint32) uint64 {
-	k.mends.mu.Lock()
-	defer k.mends.mu.Unlock()
-	return k.mends.ownRot[volume]
 }

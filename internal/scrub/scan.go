@@ -232,16 +232,20 @@ func (j *job) mendAll(ctx context.Context, volume uint32, blocks []mend.Block, p
 			done = append(done, b)
 		}
 	}
-	j.s.Repaired += countBlocks(done, mend.Block.Differs)
+	j.countMended(done)
+	return left, err
+}
+
+func (j *job) countMended(done []mend.Block) {
+	j.s.Repaired += countBlocks(done, mend.Block.IsDisputed)
 	var mended tally
 	for i, b := range done {
-		isSameBlock := i > 0 && done[i-1].Offset/unit.BlockSize == b.Offset/unit.BlockSize && !done[i-1].Differs()
-		if !b.Differs() && !isSameBlock {
+		isSameBlock := i > 0 && done[i-1].Offset/unit.BlockSize == b.Offset/unit.BlockSize && !done[i-1].IsDisputed()
+		if !b.IsDisputed() && !isSameBlock {
 			mended.add(b)
 		}
 	}
 	j.count(mended)
-	return left, err
 }
 
 func (j *job) count(mended tally) {

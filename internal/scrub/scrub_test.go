@@ -272,3 +272,46 @@ func TestCourtesy(t *testing.T) {
 		}
 	}
 }
+
+func TestKeepTakesARange(t *testing.T) {
+	inCluster(t, 16*mib, 16*mib, func(t *testing.T, c *cluster) {
+		c.change(func() { c.disks[1][block], c.disks[1][4*mib], c.disks[2][4*mib+block] = 1, 2, 3 })
+		c.begin(0, control.ScrubOptions{})
+		c.await(2, slotComplete, control.ScrubFinished)
+		for _, bad := range []control.ScrubKeepPart{{Offset: 16 * mib, Bytes: 1}, {Offset: 1, Bytes: math.MaxUint64}, {Volume: 1, Bytes: 1}, {}, {Bytes: 1, Node: 5}} {
+			if c.keepers[2].Begin(control.ScrubOptions{KeepPart: &bad}, false) == nil {
+				t.Fatalf("%+v is taken", bad)
+			}
+		}
+		c.begin(2, control.ScrubOptions{KeepPart: &control.ScrubKeepPart{Offset: 2 * block, Bytes: 4*mib - 2*block + 1, Node: 1}})
+		s := c.await(2, slotErrand, control.ScrubFinished)
+		if s.Repaired != 1 || c.at(block) != [nodes]byte{7, 1, 7} || c.at(4*mib) != [nodes]byte{2, 2, 2} || c.at(4*mib+block) != [nodes]byte{7, 7, 3} {
+			t.Fatalf("%+v", s)
+		}
+		synctest.Wait()
+		all := c.keepers[2].Scrubs()
+		if all.Complete.Left != 2 || len(all.Complete.Blocks) != 2 || all.LastSaved() != (control.ScrubSaved{ID: s.ID, Nodes: 1, Blocks: 1}) {
+			t.Fatalf("the scrub has left %+v, and saved is %+v", all.Complete, all.LastSaved())
+		}
+		c.begin(2, control.ScrubOptions{Undo: s.ID})
+		if c.await(2, slotErrand, control.ScrubFinished); c.at(4*mib) != [nodes]byte{7, 7, 7} {
+			t.Errorf("after the undo the disks have %v", c.at(4*mib))
+		}
+	})
+}
+
+func TestFaultsOutlastARebootAndEndWithTheDisk(t *testing.T) {
+	inCluster(t, mib, mib, func(t *testing.T, c *cluster) {
+		for want := uint64(1); want <= 2; want++ {
+			c.keepers[1].CountDamagedSums(0, 1)
+			c.shutDown(1)
+			c.boot(1)
+			if synctest.Wait(); c.keepers[1].Faults(0).DamagedSums != want {
+				t.Fatalf("after reboot %d the faults are %+v", want, c.keepers[1].Faults(0))
+			}
+		}
+		if other := c.keepers[1].faults.of(Volume{Stamp: 9}); other != (Faults{}) {
+			t.Errorf("another disk has %+v", other)
+		}
+	})
+}

@@ -20,6 +20,8 @@ import (
 type Resource interface {
 	View() View
 	Copies(volume uint32) mend.Volume
+	// BlockOnDisk reads 4 KiB of our disk, whatever its state is, and checks nothing. It may hang.
+	BlockOnDisk(volume uint32, offset uint64) ([]byte, error)
 	// Latencies counts the requests that applications on this node have had answered.
 	Latencies(ctx context.Context) (Latencies, error)
 	// AskSums carries out a Survey or a Learnt for the region at an offset of our disk, and returns whether it lacks checksums.
@@ -35,6 +37,7 @@ type View struct {
 	Primaries uint32
 	Connected uint32   // The peers that are connected.
 	Able      uint32   // Those of them that know scrubs.
+	Older     uint32   // Those of them that run the release before ours.
 	Volumes   []Volume // In the order of their numbers.
 }
 
@@ -70,7 +73,7 @@ func (v *View) reaches(node uint8) bool { return (v.Connected|nodeSet(v.Self))&n
 
 // runner returns the node that is responsible for a scrub. An errand stays on the node that was Primary when it was given.
 func (v *View) runner(s *control.Scrub) uint8 {
-	if primary, ok := v.onlyPrimary(); ok && !isErrand(s.Options) {
+	if primary, ok := v.onlyPrimary(); ok && !s.Options.IsErrand() {
 		return primary
 	}
 	return s.Node

@@ -112,10 +112,10 @@ tests:
   - name: r0 learns its checksums again after a crash, and r1 does not
     interval: 4m
     input_series:
-      - series: 'urbd_device_checksums_unlearnt_bytes{instance="alpha",name="r0",volume="0"}'
-        values: 4096x30 0x720
-      - series: 'urbd_device_checksums_unlearnt_bytes{instance="alpha",name="r1",volume="0"}'
-        values: 4096x750
+      - series: 'urbd_device_checksums_ratio{instance="alpha",name="r0",volume="0"}'
+        values: 0.5x30 0.999x720
+      - series: 'urbd_device_checksums_ratio{instance="alpha",name="r1",volume="0"}'
+        values: 0.5x750
     alert_rule_test:
       - {eval_time: 1h, alertname: UrbdChecksumsUnlearnt}
       - eval_time: 49h
@@ -124,7 +124,7 @@ tests:
           - exp_labels: {severity: info, instance: alpha, name: r1, volume: "0"}
             exp_annotations:
               summary: "A part of r1/0 on alpha has had no checksums for two days."
-              description: "Rot in that part would be served. Run there: urbdadm health r1"
+              description: "Only another disk can show rot in that part. Run there: urbdadm health r1"
 
   - name: the backup of r0 stands still for a while, and r1 never gets one
     interval: 1m

@@ -98,15 +98,16 @@ groups:
           summary: "The last scrub of {{ $labels.name }} has {{ $labels.result }} {{ $value }} blocks."
           description: "The copies are whole there again, but a disk may be going bad. Run on {{ $labels.instance }}: urbdadm health --all-nodes {{ $labels.name }}"
 
-      # A mismatch is a finding for a day, and fires UrbdResourceNeedsAttention.
+      # A mismatch is a finding for a day, and fires UrbdResourceNeedsAttention. A volume that is written in parts of blocks
+      # always has a few without a checksum.
       - alert: UrbdChecksumsUnlearnt
-        expr: urbd_device_checksums_unlearnt_bytes > 0
+        expr: urbd_device_checksums_ratio < 0.99
         for: 2d
         labels:
           severity: info
         annotations:
           summary: "A part of {{ $labels.name }}/{{ $labels.volume }} on {{ $labels.instance }} has had no checksums for two days."
-          description: "Rot in that part would be served. Run there: urbdadm health {{ $labels.name }}"
+          description: "Only another disk can show rot in that part. Run there: urbdadm health {{ $labels.name }}"
 
       # An error of the backup is a finding, and fires UrbdResourceNeedsAttention.
       - alert: UrbdBackupOld

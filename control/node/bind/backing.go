@@ -29,6 +29,8 @@ type Backing struct {
 	Attach     *replication.Attach
 	Applied    mdfile.Applied // What the replay of a crashed Primary's activity log has done.
 	Sums       *checksum.Plan // It is nil while the disk has no checksums.
+	// HasLostLabel says that the superblock had a drawn seal, and the label of the checksums did not have it.
+	HasLostLabel bool
 
 	place  Place
 	memory []*uring.Mem

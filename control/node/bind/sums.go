@@ -32,9 +32,11 @@ func (b *Backing) planSums(conf *replication.DiskConf) (err error) {
 	if b.WhyNoSums() != "" {
 		asked = append(asked, b.MD.Layout.MaxData)
 	}
+	hadSums := b.MD.Super.Seal.IsDrawn()
 	if b.Sums, err = b.MD.PlanSums(rand.Uint64(), asked...); err != nil {
 		return fmt.Errorf("store the seal of the checksums on %s: %w", b.Meta.Path(), err)
 	}
+	b.HasLostLabel = hadSums && b.Sums != nil && b.Sums.IsNew
 	return nil
 }
 

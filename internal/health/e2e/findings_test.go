@@ -11,7 +11,7 @@ import (
 // and a command of the administrator repairs it.
 func TestVerifyFindingOutlastsReboots(t *testing.T) {
 	const (
-		found  = "A verify has found that 8 KiB of r0/0 differ on "
+		found  = "A comparison has found that 8 KiB of r0/0 differ on "
 		digest = "dd if=$(urbdadm sh-ll-dev r0) bs=4k skip=300 count=2 iflag=direct status=none | sha256sum"
 	)
 	c := native.New(t, native.Options{Nodes: threeNodes, DiskMB: 16, Net: "verify-alg sha256;", More: majority, LastingVotes: true})
@@ -71,8 +71,8 @@ func TestVerifyFindingStaysAtLevel101(t *testing.T) {
 	a.Daemon().AwaitLog("version=101")
 	b.Shell("dd if=/dev/urandom of=$(urbdadm sh-ll-dev r0) bs=4k seek=5 count=2 oflag=direct")
 	a.Shell("urbdadm verify r0; urbdadm wait-sync r0; urbdadm disconnect r0; urbdadm connect r0; urbdadm wait-connect r0; urbdadm wait-sync r0")
-	says(t, a, "health", 1, "A verify has found that 8 KiB of r0/0 differ on beta")
-	says(t, b, "health", 1, "A verify has found that 8 KiB of r0/0 differ on alpha")
+	says(t, a, "health", 1, "A comparison has found that 8 KiB of r0/0 differ on beta")
+	says(t, b, "health", 1, "A comparison has found that 8 KiB of r0/0 differ on alpha")
 	a.Run("urbdadm", "invalidate-remote", r0+":beta/0", "--reset-bitmap=no")
 	says(t, a, "health", 0)
 	lab.SameData(t, a.Disk(0), b.Disk(0), 1<<20)

@@ -48,7 +48,7 @@ func TestRottenPrimaryIsOutvoted(t *testing.T) {
 	for _, asked := range c.Nodes[:2] {
 		rot(a, 100)
 		answers(t, a, "verify --wait r0", 1)
-		obey(c, onlyFinding(t, asked, health.BlocksDiffer, "A verify has found", "urbdadm scrub --repair r0"))
+		obey(c, onlyFinding(t, asked, health.BlocksDiffer, "A comparison has found", "urbdadm scrub --repair r0"))
 		allAreHealthy(t, c)
 		hasOnly(t, c, "a")
 	}

@@ -61,7 +61,7 @@ func TestTwoDisksWithChecksums(t *testing.T) {
 		t.Errorf("beta has given its disk up:\n%s", log)
 	}
 
-	// A crash costs beta its checksums. It learns them again, but not that of a block which has rotted meanwhile.
+	// A crash costs beta its checksums. It learns them again, and a block that has rotted meanwhile is mended.
 	if err := volume.Do(native.Write, native.FUA, 0, pattern(0, block)); err != nil { // So the region is open.
 		t.Fatal(err)
 	}
@@ -69,9 +69,7 @@ func TestTwoDisksWithChecksums(t *testing.T) {
 	put(t, beta.Disk(0), rotten(3), 7*mib)
 	beta.Boot()
 	beta.Run("urbdadm", "adjust", r0)
-	awaitChecksums(t, beta, "all others are learnt", covers(12*mib-block))
-	scrub(t, beta, r0, 1, "offset 7340032 of volume 0: the copy of beta has no checksum, and differs from one that fits", "'urbdadm scrub r0 --repair'")
-	scrub(t, beta, "r0 --repair", 0, "repaired: 1 block")
+	awaitChecksums(t, beta, "all are learnt, and the count has outlasted the crash", func(c *health.Checksums) bool { return c.Mended == uint64(run)+1 && covers(12*mib)(c) })
 	diskHas(t, 0, pattern(0, 12*mib), alpha, beta)
 
 	// Both copies rot.

@@ -31,8 +31,6 @@ func (b Block) Rotten() []uint8 {
 
 // vouched returns a copy that fits a checksum, if no differing copy does. Zeroes pass without a checksum, and a part
 // of a block passes unchecked if another part is unreadable. So neither counts.
-//
-// A checksum proves that a copy is as it was written, and not that it has the last write. So such a copy wins only in a repair.
 func (b Block) vouched() (look.Copy, bool) {
 	zeroes := sha256.Sum256(make([]byte, b.Bytes))
 	fitting := slices.DeleteFunc(slices.Clone(b.Copies), func(c look.Copy) bool { return c.Check != look.Fits || c.Sum == zeroes })
@@ -40,6 +38,29 @@ func (b Block) vouched() (look.Copy, bool) {
 		return look.Copy{}, false
 	}
 	return fitting[0], true
+}
+
+// settled returns the copy that wins without an administrator: its checksum vouches for it, no copy that differs has a
+// checksum, and no majority is against it. A look does not tell whether zeroes that fit have one, so they do not lose here.
+func (b Block) settled() (look.Copy, bool) {
+	winner, isVouched := b.vouched()
+	most, hasMajority := b.majority()
+	contradicts := func(c look.Copy) bool { return c.Check == look.Fits && c.Sum != winner.Sum }
+	return winner, isVouched && !slices.ContainsFunc(b.Copies, contradicts) && (!hasMajority || most.Sum == winner.Sum)
+}
+
+// IsDisputed reports whether the readable copies differ, and no checksum settles that.
+func (b Block) IsDisputed() bool {
+	_, isSettled := b.settled()
+	return b.Differs() && !isSettled
+}
+
+// Wrong returns the nodes whose copies the checksums show to be wrong. Such a copy is rotten, or loses against one that fits.
+func (b Block) Wrong() []uint8 {
+	winner, isSettled := b.settled()
+	return b.nodes(func(c look.Copy) bool {
+		return c.Check == look.Fails || isSettled && !c.IsUnreadable && c.Sum != winner.Sum
+	})
 }
 
 // IsDecidedByChecksum reports whether Outvoted goes by a checksum, because there is no majority.

@@ -105,6 +105,15 @@ func (c *comparison) compare(ctx context.Context, r Range, size uint32) error {
 	return nil
 }
 
+// StoreFinding has each disk store that its copy of a block differs from others, if that is still so. The finding ends when
+// the block is written. Nothing is stored while another node is Primary.
+func (v Volume) StoreFinding(ctx context.Context, b Block) error {
+	request := b.request(look.Sums)
+	request.Keeps, request.Finds = true, true
+	_, err := v.look(ctx, request, nil)
+	return err
+}
+
 // furtherLooks is how often a difference has to show again while another node may be writing.
 const furtherLooks = 3
 

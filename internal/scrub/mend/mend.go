@@ -8,18 +8,22 @@ import (
 	"fmt"
 
 	"github.com/urbd/urbd/replication/look"
+	"github.com/urbd/urbd/replication/unit"
 )
 
 // This file chooses the winner among the copies of a block, and writes it.
 
-// Policy says which readable copies may be overwritten. The zero value mends only unreadable and rotten ones.
+// Policy says which readable copies may be overwritten. Unreadable and rotten ones always are, and with Save also
+// those that lose against a checksum.
 type Policy struct {
 	Repair bool   // A majority of all configured disks wins.
 	Keep   *uint8 // The copy of this node wins, if it can be read. This comes before Repair.
 	GiveUp bool   // A block that no good disk can read is written with zeroes.
+	// StandIn takes the place of those zeroes. It has the whole 4 KiB in which the block lies.
+	StandIn []byte
 
 	// Save puts a change on stable storage before it is made. It is needed with Repair and Keep. Without it a rotten
-	// copy is overwritten unsaved. A saved change may yet come to nothing.
+	// copy is overwritten unsaved, and a copy that has no checksum stays. A saved change may yet come to nothing.
 	Save func(Change) error
 }
 
@@ -49,8 +53,13 @@ func (v Volume) Mend(ctx context.Context, b Block, p Policy) (Outcome, error) {
 		err = v.fetch(ctx, b.Range, winner, data)
 	case !b.IsLost() || !p.GiveUp:
 		return Left, nil
-	case len(b.Rotten()) > 0:
-		err = v.salvage(ctx, b, data)
+	default:
+		if p.StandIn != nil {
+			copy(data, p.StandIn[b.Offset%unit.BlockSize:])
+		}
+		if len(b.Rotten()) > 0 {
+			err = v.salvage(ctx, b, data)
+		}
 	}
 	if err == nil {
 		err = v.saveLosers(ctx, b, winner, data, p)
@@ -79,10 +88,13 @@ func (b Block) winner(p Policy) (look.Copy, bool) {
 			return c, true
 		}
 	}
-	if p.Repair && p.Keep == nil {
+	switch {
+	case p.Keep != nil || p.Save == nil && !p.Repair:
+		return look.Copy{}, false
+	case p.Repair:
 		return b.elected()
 	}
-	return look.Copy{}, false
+	return b.settled()
 }
 
 // saveLosers saves the copies that data is going to overwrite, as far as the disks give them.

@@ -69,6 +69,8 @@ func (c *scrubCall) commandFor(o control.ScrubOptions) string {
 	switch {
 	case o.BringBack != nil:
 		return c.commandToBringBack(*o.BringBack)
+	case o.KeepPart != nil:
+		return fmt.Sprintf("%s/%d --keep %s --offset %d --length %d", line, o.KeepPart.Volume, c.name(o.KeepPart.Node), o.KeepPart.Offset, o.KeepPart.Bytes)
 	case o.GiveUp != nil:
 		return fmt.Sprintf("%s/%d --give-up %d", line, o.GiveUp.Volume, o.GiveUp.Offset)
 	case o.Undo != 0:
@@ -158,10 +160,7 @@ func (c *scrubCall) printScrub(s *control.Scrub) int {
 		c.say("Differences remain in %s. The scrub of %s ended at %s, after %v.", blocksOf(s.Left), prose.Bytes(s.Total), prose.Date(s.Ended), took)
 	}
 	c.printMended(s)
-	if s.Repaired > 0 || s.Saved.ID == s.ID {
-		c.detail("repaired", "%s. The overwritten copies are saved on %s, and 'urbdadm scrub %s --undo' brings them back.",
-			blocksOf(s.Repaired), c.names(s.Saved.Nodes), c.res.Name)
-	}
+	c.printRepaired(s)
 	c.printLeft(s)
 	c.printChecksums(s)
 	for _, step := range c.nextSteps(s) {
@@ -226,17 +225,18 @@ func (c *scrubCall) nextSteps(s *control.Scrub) (steps []string) {
 		steps = append(steps, fmt.Sprintf("'urbdadm scrub %s --repair' saves the outvoted copies, and overwrites them.", name))
 	}
 	if has(func(b control.ScrubBlocks) bool { return b.Differs && b.Outvoted == 0 }) {
-		steps = append(steps, fmt.Sprintf("Where no copy has a majority, find out which one is right, and run 'urbdadm scrub %s --keep NODE'.", name))
+		steps = append(steps, fmt.Sprintf("Where no copy has a majority, find out which one is right, and run 'urbdadm scrub %s --keep NODE'. "+
+			"With --offset and --length that takes only a range.", name))
 	}
 	if has(func(b control.ScrubBlocks) bool { return !b.Differs && !b.IsLost }) {
 		steps = append(steps, fmt.Sprintf("Run 'urbdadm scrub %s' again. Replace a disk that cannot read a block even then.", name))
 	}
-	if i := slices.IndexFunc(s.Blocks, func(b control.ScrubBlocks) bool { return b.IsLost }); i >= 0 {
-		steps = append(steps, fmt.Sprintf("Restore the file that has a lost block from a backup, or give the block up: '%s'.",
-			c.commandFor(control.ScrubOptions{GiveUp: &s.Blocks[i].ScrubPlace})))
-	}
 	if i := slices.IndexFunc(s.Blocks, func(b control.ScrubBlocks) bool { return b.IsLost && b.Rotten != 0 }); i >= 0 {
 		steps = append(steps, c.stepToRottenBytes(s.Blocks[i].ScrubPlace))
+	}
+	if i := slices.IndexFunc(s.Blocks, func(b control.ScrubBlocks) bool { return b.IsLost }); i >= 0 {
+		steps = append(steps, fmt.Sprintf("Restore the file that has a lost block from a backup. If no copy is of use, give the block up: '%s'.",
+			c.commandFor(control.ScrubOptions{GiveUp: &s.Blocks[i].ScrubPlace})))
 	}
 	return steps
 }
@@ -248,7 +248,7 @@ func (c *scrubCall) stepToOnePrimary() string {
 	return fmt.Sprintf("Run 'urbdadm primary %s' on one node first.", c.res.Name)
 }
 
-// printErrand says what has become of an --undo, a --bring-back or a --give-up, and returns its exit code.
+// printErrand says what has become of an errand, and returns its exit code.
 func (c *scrubCall) printErrand(s *control.Scrub) int {
 	o := s.Options
 	switch {
@@ -258,6 +258,8 @@ func (c *scrubCall) printErrand(s *control.Scrub) int {
 		c.say("'%s' is not finished: %s. Then repeat the command.", c.commandFor(o), s.Why)
 	case o.BringBack != nil:
 		return c.printBroughtBack(s)
+	case o.KeepPart != nil:
+		return c.printKeptPart(s)
 	case o.GiveUp != nil && s.Mended > 0:
 		c.say("The block %s is given up: what no disk could read of it has zeroes now.", c.place(*o.GiveUp))
 	case o.GiveUp != nil:
@@ -278,6 +280,26 @@ func (c *scrubCall) printErrand(s *control.Scrub) int {
 		return max(exitCodeOf(s), exitDifferent)
 	}
 	return exitCodeOf(s)
+}
+
+func (c *scrubCall) printKeptPart(s *control.Scrub) int {
+	part := s.Options.KeepPart
+	if s.Left == 0 {
+		c.say("All copies of %s %s are equal.", prose.Bytes(s.Total), c.place(part.ScrubPlace))
+	} else {
+		c.say("%s in %s %s could not be taken from %s, which has no good copy. 'urbdadm health %s' says what to do.",
+			blocksOf(s.Left), prose.Bytes(s.Total), c.place(part.ScrubPlace), c.name(part.Node), c.res.Name)
+	}
+	c.printMended(s)
+	c.printRepaired(s)
+	return exitCodeOf(s)
+}
+
+func (c *scrubCall) printRepaired(s *control.Scrub) {
+	if s.Repaired > 0 || s.Saved.ID == s.ID {
+		c.detail("repaired", "%s. The overwritten copies are saved on %s, and 'urbdadm scrub %s --undo' brings them back.",
+			blocksOf(s.Repaired), c.names(s.Saved.Nodes), c.res.Name)
+	}
 }
 
 // listSaved lists the files of saved blocks on this node.
@@ -315,8 +337,8 @@ func (c *scrubCall) listSaved() (failed error) {
 			c.detail("block", "%s", line)
 		}
 	}
-	if last := c.res.Scrubs().Latest; last != nil && last.Saved.Nodes&^(1<<c.res.Opts.NodeID) != 0 {
-		c.say("The last repair has the ID %d, and its blocks are saved on %s.", last.Saved.ID, c.names(last.Saved.Nodes))
+	if last := c.res.Scrubs().LastSaved(); last.Nodes&^(1<<c.res.Opts.NodeID) != 0 {
+		c.say("The last repair has the ID %d, and its blocks are saved on %s.", last.ID, c.names(last.Nodes))
 	}
 	return failed
 }

@@ -28,11 +28,13 @@ import (
 // This file has the command scrub. The daemons do the work, and the command follows it. report.go has its texts.
 
 var scrubVerb = verb.Verb{Name: "scrub", TakesResources: true, UsageCode: exitNotFinished, Usage: "{all|RESOURCE...}", Run: run(command.scrub), Example: "scrub r0 --repair",
-	Details: "It works from any node, and the volumes stay in use. It mends unreadable sectors and copies that fail their checksums, and overwrites any other copy only with --repair " +
+	Details: "It works from any node, and the volumes stay in use. It mends unreadable sectors and copies that checksums show to be wrong, and overwrites any other copy only with --repair " +
 		"or --keep. Ctrl-C stops it, and the same command goes on at that place.",
 	Options: []verb.Option{
-		{Name: "repair", Arg: getopt.None, Help: "Overwrite the copies that a majority of all disks or a checksum outvotes, after saving them."},
+		{Name: "repair", Arg: getopt.None, Help: "Overwrite the copies that a majority of all disks outvotes, after saving them."},
 		{Name: "keep", Arg: getopt.Required, Help: "Where the copies differ, take that of this NODE, and save the others. With --undo or --bring-back, bring back this node's copy."},
+		{Name: "offset", Arg: getopt.Required, Help: "With --keep, take only the block at this OFFSET in bytes. If no good disk can read it, NODE may be the target of a resync."},
+		{Name: "length", Arg: getopt.Required, Help: "With --offset, take all blocks in a range of this SIZE, such as 64K."},
 		{Name: "yes", Arg: getopt.None, Help: "Do not ask, however many blocks differ."},
 		{Name: "restart", Arg: getopt.None, Help: "Begin at the start, and not where the last scrub was stopped."},
 		{Name: "if-due", Arg: getopt.None, Help: "Do nothing if a scrub is under way or has ended within 14 days. This is for a timer."},
@@ -70,6 +72,7 @@ var scrubModes = verb.Modes{
 	"list-saved": {},
 	"bring-back": {"keep"},
 	"give-up":    {"yes"},
+	"offset":     {"keep", "length", "yes"},
 }
 
 func (c command) scrub() int {
@@ -119,11 +122,13 @@ func (c command) scrubMode() (string, error) {
 		return "", errors.New("name a resource, or 'all'")
 	case len(args) > 1 && slices.Contains(args, "all"):
 		return "", errors.New("'all' stands beside other names: leave either out")
+	case mode == "offset" && c.First("keep") == "":
+		return "", errors.New("--offset needs --keep NODE")
 	case !isOne && (mode == "undo" || mode == "give-up" || mode == "bring-back" || c.First("keep") != ""):
 		return "", errors.New("--keep, --undo, --bring-back and --give-up are for one resource at a time: name it")
 	}
 	for _, arg := range args {
-		if arg != verb.ResourceOf(arg) && (mode != "give-up" && mode != "bring-back" || strings.Contains(arg, ":")) {
+		if arg != verb.ResourceOf(arg) && (mode != "give-up" && mode != "bring-back" && mode != "offset" || strings.Contains(arg, ":")) {
 			return "", fmt.Errorf("a scrub takes all volumes and all nodes of a resource: write '%s' for '%s'", verb.ResourceOf(arg), arg)
 		}
 	}
@@ -238,8 +243,24 @@ func (c *scrubCall) options(mode string) (o control.ScrubOptions, err error) {
 		o.GiveUp, err = c.placeBehind("give-up")
 	case "bring-back":
 		return c.blockToBringBack(o.Keep)
+	case "offset":
+		return c.partToKeep(*o.Keep)
 	}
 	return o, err
+}
+
+func (c *scrubCall) partToKeep(node uint8) (o control.ScrubOptions, _ error) {
+	place, err := c.placeBehind("offset")
+	if err != nil {
+		return o, err
+	}
+	length := int64(1)
+	if len(c.All("length")) > 0 {
+		if length, err = genl.ParseSize(c.First("length"), '1'); err != nil || length <= 0 {
+			return o, fmt.Errorf("--length: %q is no size. Write it as 8192 or 64K", c.First("length"))
+		}
+	}
+	return control.ScrubOptions{KeepPart: &control.ScrubKeepPart{ScrubPlace: *place, Bytes: uint64(length), Node: node}}, nil
 }
 
 func (c *scrubCall) nodeNamed(name string) (node uint8, ok bool) {
@@ -260,8 +281,8 @@ func (c *scrubCall) scrubToUndo() (uint64, error) {
 		}
 		return id, nil
 	}
-	if last := c.res.Scrubs().Latest; last != nil && last.Saved.ID != 0 {
-		return last.Saved.ID, nil
+	if last := c.res.Scrubs().LastSaved(); last.ID != 0 {
+		return last.ID, nil
 	}
 	return 0, fmt.Errorf("no scrub is known to have overwritten a block. 'urbdadm scrub %s --list-saved' lists what this node has saved", c.res.Name)
 }
@@ -290,7 +311,7 @@ func (c *scrubCall) confirmGivingUp(ctx context.Context, p control.ScrubPlace) b
 		return true
 	}
 	terminal.Labelled(c.Err, "warning", fmt.Sprintf("What no good disk can read of the block %s is overwritten with zeroes on all disks. "+
-		"The file that has this block is damaged then, and reads of it no longer fail. A disk that is away or Inconsistent may still have the data.", c.place(p)))
+		"The file that has this block is damaged then, and reads of it no longer fail. A disk that is away or Inconsistent may still have the data: see 'urbdadm health'.", c.place(p)))
 	if !c.IsYes(ctx, "Give the block up?") {
 		fmt.Fprintln(c.Err, "Nothing was changed. --yes skips this question.")
 		return false
@@ -352,7 +373,7 @@ func (c *scrubCall) awaitTurn(ctx context.Context) (isDue bool, err error) {
 }
 
 func (c *scrubCall) beginAndFollow(ctx context.Context, o control.ScrubOptions) (int, error) {
-	isErrand := o.Undo != 0 || o.GiveUp != nil
+	isErrand := o.IsErrand()
 	for anew := c.Has("restart"); ; anew, o.Many = false, true {
 		before, err := c.ask(nil)
 		if err != nil {

@@ -1,0 +1,171 @@
+package scrub
+
+import (
+	"errors"
+	"io/fs"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"github.com/urbd/urbd/internal/gossip"
+	"github.com/urbd/urbd/internal/health/logbook"
+	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/stored"
+)
+
+// This file counts the faults of this node's disks. The counts are stored, because a reboot makes no disk better.
+
+// Faults are those of one disk, since its meta data were made.
+type Faults struct {
+	Rotten      uint64 `json:"rotten,omitempty"`       // The mended blocks that had wrong data.
+	Unreadable  uint64 `json:"unreadable,omitempty"`   // The mended blocks that could not be read.
+	DamagedSums uint64 `json:"damaged-sums,omitempty"` // The blocks of the checksums themselves that were damaged.
+	Last        int64  `json:"last"`                   // When one of the counts has grown, in seconds since 1970.
+}
+
+// diskFaults are the Faults of the disk with a stamp.
+type diskFaults struct {
+	Stamp uint64 `json:"stamp"`
+	Faults
+}
+
+// after returns f together with earlier faults, if those are of the same disk.
+func (f diskFaults) after(earlier diskFaults) diskFaults {
+	if earlier.Stamp == f.Stamp {
+		f.Faults = Faults{f.Rotten + earlier.Rotten, f.Unreadable + earlier.Unreadable, f.DamagedSums + earlier.DamagedSums, f.Last}
+	}
+	return f
+}
+
+// faultsFile is the content of the file.
+type faultsFile struct {
+	Volumes map[uint32]diskFaults `json:"volumes"`
+}
+
+// faultBook has the faults of a resource's disks. Its file system may hang, so only a goroutine of its own writes.
+type faultBook struct {
+	home *kept.Home
+	log  zerolog.Logger
+
+	mu       sync.Mutex
+	volumes  map[uint32]diskFaults
+	isLoaded bool
+	isDirty  bool
+	writing  chan struct{} // It is closed when the writer ends, and nil while there is none.
+}
+
+func (b *faultBook) load() {
+	var file faultsFile
+	err := b.home.Use(kept.DiskFaults, func(path string) error { return stored.Kind{}.Read(path, &file) })
+	if stored.IsRefused(err) {
+		b.log.Warn().EmbedObject(logbook.Finding.About(logbook.DamagedFile).Then("Nothing has to be done.")).Err(err).
+			Msg("the counts of the mended blocks begin anew")
+	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		b.log.Info().Err(err).Msg("the counts of the mended blocks cannot be read, and begin anew")
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for volume, earlier := range file.Volumes {
+		if since, has := b.volumes[volume]; has {
+			earlier = since.after(earlier)
+		}
+		b.volumes[volume] = earlier
+	}
+	b.isLoaded, b.isDirty = true, b.isDirty || stored.IsRefused(err)
+	b.beginWriting()
+}
+
+// add does not block.
+func (b *faultBook) add(v Volume, more Faults) {
+	if v.Stamp == 0 {
+		return // The disk has gone.
+	}
+	more.Last = time.Now().Unix()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.volumes[v.Number], b.isDirty = diskFaults{v.Stamp, more}.after(b.volumes[v.Number]), true
+	b.beginWriting()
+}
+
+func (b *faultBook) of(v Volume) Faults {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if f := b.volumes[v.Number]; f.Stamp == v.Stamp {
+		return f.Faults
+	}
+	return Faults{}
+}
+
+// beginWriting starts the writer if it has work. The caller holds b.mu.
+func (b *faultBook) beginWriting() {
+	if b.isLoaded && b.isDirty && b.writing == nil {
+		b.writing = make(chan struct{})
+		go b.write()
+	}
+}
+
+func (b *faultBook) write() {
+	var err error
+	b.mu.Lock()
+	for b.isDirty {
+		file := faultsFile{maps.Clone(b.volumes)}
+		b.isDirty = false
+		b.mu.Unlock()
+		err = b.home.Use(kept.DiskFaults, func(path string) error { return stored.Kind{}.Write(path, file) })
+		b.mu.Lock()
+	}
+	close(b.writing)
+	b.writing = nil
+	b.mu.Unlock()
+	if err != nil {
+		b.log.Warn().Err(err).Msg("the counts of the mended blocks could not be stored, so a reboot sets them back")
+	}
+}
+
+// close waits a moment for the last write, which cannot begin before loaded is closed.
+func (b *faultBook) close(loaded <-chan struct{}) {
+	late := time.After(gossip.ClosePatience)
+	b.mu.Lock()
+	isDirty := b.isDirty
+	b.mu.Unlock()
+	if isDirty {
+		select {
+		case <-loaded:
+		case <-late:
+			return
+		}
+	}
+	b.mu.Lock()
+	writing := b.writing
+	b.mu.Unlock()
+	if writing != nil {
+		select {
+		case <-writing:
+		case <-late:
+		}
+	}
+}
+
+// countFaults adds to the faults of our disk of a volume. It does not block, and the caller does not hold k.mu.
+func (k *Keeper) countFaults(volume uint32, more Faults) {
+	view := k.lastView()
+	v, _ := view.volume(volume)
+	k.faults.add(v, more)
+}
+
+// CountDamagedSums notes that so many blocks of the checksums on our disk of a volume were found damaged.
+func (k *Keeper) CountDamagedSums(volume uint32, blocks uint64) {
+	k.log.Warn().EmbedObject(logbook.Shown).Uint32("volume", volume).Uint64("blocks", blocks).Msg("the disk has damaged some of its checksums, which are learnt again")
+	view := k.res.View() // The disk may have been attached since the last step.
+	v, _ := view.volume(volume)
+	k.faults.add(v, Faults{DamagedSums: blocks})
+}
+
+// Faults returns those of our disk of a volume.
+func (k *Keeper) Faults(volume uint32) Faults {
+	view := k.lastView()
+	v, _ := view.volume(volume)
+	return k.faults.of(v)
+}

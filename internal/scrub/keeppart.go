@@ -1,0 +1,96 @@
+package scrub
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/scrub/mend"
+	"github.com/urbd/urbd/replication/unit"
+)
+
+// This file has the errand that lets the copy of one node win in a range. Where no good disk can read a block, that may be the
+// copy on an Inconsistent disk. No look reads such a disk, so its node sends the block in notes.
+
+// checkKeepPart refuses a range or a node that cannot be meant.
+func checkKeepPart(view *View, part control.ScrubKeepPart, primary uint8) error {
+	v, _ := view.volume(part.Volume)
+	switch {
+	case part.Bytes == 0 || part.Offset >= v.Bytes || part.Bytes > v.Bytes-part.Offset:
+		return fmt.Errorf("volume %d has %d bytes, so it has no range of %d bytes at offset %d. Give both in bytes, as 'urbdadm health' prints them",
+			part.Volume, v.Bytes, part.Bytes, part.Offset)
+	case part.Node >= 32 || v.Disks&nodeSet(part.Node) == 0:
+		return fmt.Errorf("%s has no disk. Name a node with a disk behind --keep", view.name(part.Node))
+	case !view.reaches(part.Node):
+		return fmt.Errorf("%s is not connected. 'urbdadm health' says what to do", view.name(part.Node))
+	}
+	if older := view.Older & nodeSet(primary, part.Node); older != 0 {
+		return fmt.Errorf("%s runs an older urbd, which takes no range. Upgrade it first", view.name(first(older)))
+	}
+	return nil
+}
+
+// keepPart mends all blocks of the range. It counts them as a repair does.
+func (j *job) keepPart(ctx context.Context) error {
+	part := *j.s.Options.KeepPart
+	v, _ := j.view.volume(part.Volume)
+	from, end := wholeBlocks(part.Offset, part.Bytes)
+	if end = min(end, v.Bytes); from >= end {
+		return mend.ErrOutOfRange
+	}
+	j.s.Left, j.s.Total = 0, end-from
+	for at := from; at < end; {
+		r := mend.Range{Offset: at, Bytes: uint32(min(mend.ExtentBytes-at%mend.ExtentBytes, end-at))}
+		if err := insist(ctx, func() error { return j.keepIn(ctx, part, r) }); err != nil {
+			return err
+		}
+		at += uint64(r.Bytes)
+		j.s.Done = at - from
+		j.progress()
+	}
+	return nil
+}
+
+func (j *job) keepIn(ctx context.Context, part control.ScrubKeepPart, r mend.Range) error {
+	copies := j.copies(part.Volume)
+	report, err := copies.Compare(ctx, r)
+	if err != nil {
+		return err
+	}
+	var done, left []mend.Block
+	defer func() { j.countMended(done) }()
+	for _, b := range report.Blocks {
+		policy := mend.Policy{Keep: &part.Node, Save: func(c mend.Change) error { return j.save(ctx, part.Volume, c) }}
+		if b.IsLost() && nodeSet(b.Unreadable()...)&nodeSet(part.Node) == 0 {
+			policy.GiveUp = true
+			if policy.StandIn, err = j.copyOnDisk(ctx, part, b.Offset); err != nil {
+				return err
+			}
+		}
+		switch outcome, err := j.k.mend(ctx, part.Volume, copies, b, policy); {
+		case errors.Is(err, mend.ErrNotTaken), err == nil && outcome == mend.Left:
+			left = append(left, b)
+		case outcome == mend.Mended:
+			done = append(done, b)
+		default:
+			return cmp.Or(err, mend.ErrInterrupted)
+		}
+	}
+	j.s.Left += countBlocks(left, func(mend.Block) bool { return true })
+	return nil
+}
+
+// copyOnDisk returns the block with an offset as the disk of the node has it, whatever the state of that disk is.
+func (j *job) copyOnDisk(ctx context.Context, part control.ScrubKeepPart, offset uint64) ([]byte, error) {
+	wanted := SavedBlock{Volume: part.Volume, Offset: offset - offset%unit.BlockSize, IsOnDisk: true}
+	data, err := j.copiesFrom(ctx, part.Node, wanted)
+	if err == nil && len(data) != unit.BlockSize {
+		err = fmt.Errorf("it has sent %d bytes", len(data))
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s cannot give its copy of the block at offset %d: %w", j.view.name(part.Node), wanted.Offset, err)
+	}
+	return data, nil
+}
