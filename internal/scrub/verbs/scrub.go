@@ -123,7 +123,7 @@ func (c command) scrubMode() (string, error) {
 	case len(args) > 1 && slices.Contains(args, "all"):
 		return "", errors.New("'all' stands beside other names: leave either out")
 	case mode == "offset" && c.First("keep") == "":
-		return "", errors.New("--offset needs --keep NODE")
+		return "", errors.New("--offset is for --keep: name the node whose copy wins, as in '--keep NODE'")
 	case !isOne && (mode == "undo" || mode == "give-up" || mode == "bring-back" || c.First("keep") != ""):
 		return "", errors.New("--keep, --undo, --bring-back and --give-up are for one resource at a time: name it")
 	}
