@@ -48,7 +48,7 @@ type Connection struct {
 	announcedReturn bool // The peer has said that it will be back as Primary in a moment.
 	metAsPrimary    bool // The peer was Primary in its last handshake, which has not led to a connection. No rule reads this.
 
-	parting parting // How the last connection has ended.
+	parting farewell // How the last connection has ended.
 
 	ackWaiters int // How many requests wait for the peer. Those that are kept while I/O is suspended outlast a session.
 

@@ -160,6 +160,10 @@ func (n *Connection) takesOffersOfCopies() bool { return n.splitsRequests() }
 // resync, such a peer also asks again for a block that we could not read.
 func (n *Connection) answersLooks() bool { return n.peerIsUrbd() && !n.onlyCarriesVotes() }
 
+// answersQuestions reports whether the peer can be asked about a block in doubt, and says of a copy that it offers whether
+// its disk is as it was when the disks parted; see disk_doubt.go.
+func (n *Connection) answersQuestions() bool { return n.answersLooks() && n.release >= release.Level06 }
+
 // TradesNotes reports whether P_NOTE passes between us and a peer. A witness has no part in that, because notes tell of a site's affairs.
 func (c *Core) TradesNotes(node uint8) bool {
 	n := c.connOf(node)

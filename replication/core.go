@@ -61,6 +61,7 @@ type Core struct {
 	promotionWaiters    []func(state.RV) // The callers that wait for the cluster to agree to our promotion.
 	waiters             []waiter
 	looks               looks
+	questions           []*question
 	demoting            bool // New requests wait until a demotion has succeeded or failed, or for the next core.
 	hasHandedOver       bool // We have handed over to the next core. Our meta data show no writes in flight.
 	failIO              bool // Requests fail, from secondary --force until the next promotion.

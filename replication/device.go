@@ -8,6 +8,7 @@ import (
 	"github.com/urbd/urbd/replication/internal/interval"
 	"github.com/urbd/urbd/replication/internal/lineage"
 	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/internal/parting"
 	"github.com/urbd/urbd/replication/internal/store"
 	"github.com/urbd/urbd/replication/internal/twopc"
 	"github.com/urbd/urbd/replication/state"
@@ -48,8 +49,9 @@ type Device struct {
 	grewFrom unit.Sector     // The size before the volume last grew.
 	crashed  bool            // The in-memory CRASHED_PRIMARY flag.
 
-	guesses       guessed.Marks // The bits that only a crash has set.
-	isBeingFilled bool          // The disk is new, and has not ended its first resync. So it has no block that is worth saving.
+	guesses       guessed.Marks   // The bits that only a crash has set.
+	parting       parting.Parting // Which copies of the other disks are as good as ours, although they are not in sync.
+	isBeingFilled bool            // The disk is new, and has not ended its first resync. So it has no block that is worth saving.
 
 	replayed bool             // The bits come from the activity log of a Primary that lost its disk but did not crash.
 	before   *beforePromotion // The volume's state before a promotion that can still be undone.

@@ -56,6 +56,9 @@ func (d *Device) takeExtents(from, end unit.Sector) (actlog.State, actlog.Ticket
 	if st != actlog.Full {
 		d.store.FollowStream(from, end, extentsOf(d.size))
 	}
+	if st == actlog.Cold {
+		d.c.out.Coming = append(d.c.out.Coming, ComingWrite{d.vol, from})
+	}
 	return st, ticket
 }
 

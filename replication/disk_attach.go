@@ -76,6 +76,7 @@ func (d *Device) adoptDisk(cmd *Command) {
 			}
 		}
 	}
+	d.partAtAttach()
 	d.applyFullSync()
 	d.findGuesses()
 	d.checkTallyAtAttach()

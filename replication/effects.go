@@ -26,6 +26,8 @@ type Effects struct {
 	Votes    []StoreVote
 	Caches   []CacheNote // The shell must have noted these before it starts any other effect.
 	Trace    []Transition
+	Answers  []Answer
+	Coming   []ComingWrite
 
 	// States lists the states that the resource has passed through since the last Ready, oldest first, if Config.Report
 	// is set. The last entry is the present state. No command could have seen an earlier entry, because the rules had
@@ -48,7 +50,22 @@ func (e *Effects) reset() {
 	e.Votes = e.Votes[:0]
 	e.Caches = e.Caches[:0]
 	e.Trace = e.Trace[:0]
+	e.Answers = e.Answers[:0]
+	e.Coming = e.Coming[:0]
 	e.States = nil
+}
+
+// Answer ends an EvQuestion.
+type Answer struct {
+	Vol uint16
+	look.Answer
+}
+
+// ComingWrite names a write that waits for the activity log. It is only a hint, so that the shell can prepare the disk's
+// checksums meanwhile.
+type ComingWrite struct {
+	Vol    uint16
+	Sector unit.Sector
 }
 
 // CacheNote says whether the data on a volume's disk are known to have lost no volatile cache. The shell keeps

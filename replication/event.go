@@ -28,6 +28,8 @@ const (
 	EvHandlerDone             // ID, Errno (the exit code). A Handler has ended.
 	EvDiskProgress            // Vol. The disk has done a part of an operation that has been under way for a while.
 	EvSlowReadError           // Vol, Sector, Bytes. The disk took SlowError or longer to fail a read, perhaps before its last attach.
+	EvQuestion                // Vol, Question. The disk's checksums ask a peer that Core.Prospect has named. An Answer follows within seconds.
+	EvServedInDoubt           // Vol, Sector, Bytes. A read brings blocks for which nobody vouches. It comes before that read's EvDiskDone.
 	EvFlushFailed             // Vol. The disk has failed a flush that the shell has asked for itself.
 )
 
@@ -97,6 +99,8 @@ type Event struct {
 	Filled uint64 // With Zero: bit i is set if piece i of the data is not zero. See PieceSize.
 
 	Check look.Check // For EvDiskDone of a read that examines or learns, from a shell that stores checksums.
+
+	Question *look.Question
 
 	Conn     ConnIndex
 	Stream   wire.Stream

@@ -225,6 +225,8 @@ func (io *DiskIO) readFor(flags lookFlags) {
 	switch flags.kind() {
 	case look.Sums:
 		io.Sum = look.Algorithm
+	case look.AskOpinion:
+		io.Sum = look.Opinion
 	case look.Holes, look.Forget:
 		io.Buf, io.Zero, io.MapOnly = BufRef{}, true, true
 	}
@@ -270,7 +272,7 @@ func (d *Device) copyOf(flags lookFlags, s look.Span, ev *Event) look.Copy {
 	default:
 		ours.Check = ev.Check
 		copy(ours.Sum[:], ev.Sum)
-		if flags&lookAsIs == 0 {
+		if reading := flags.reading(); reading != look.AsIs && reading != look.Vouching {
 			d.readSucceeded(s)
 		}
 	}

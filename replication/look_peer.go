@@ -21,6 +21,7 @@ const (
 	lookMustRead = 1 << 9 // See look.Request.MustRead.
 	lookAsIs     = 1 << 10
 	lookLearns   = 1 << 11
+	lookOfSource = 1 << 12 // A question comes from the source of our resync.
 )
 
 func (f lookFlags) kind() look.Kind { return look.Kind(f & lookKindMask) }
@@ -29,9 +30,11 @@ func (f lookFlags) reading() look.Reading {
 	switch {
 	case f.kind() == look.Forget:
 		return look.Forgetting
-	case f&lookAsIs != 0:
+	case f.kind() == look.AskOpinion:
+		return look.Vouching
+	case f&lookAsIs != 0, f.kind() == look.AskData:
 		return look.AsIs
-	case f.kind() != look.Sums:
+	case f.kind() == look.Holes:
 		return look.Checked
 	case f&lookLearns != 0:
 		return look.Learning
@@ -52,13 +55,13 @@ const (
 func (c *Core) onLook(_ *Connection, p *PeerDevice, ev *Event) error {
 	k := ev.Packet
 	kind := lookFlags(k.Flags).kind()
-	if kind > look.Forget {
+	if kind > look.AskData {
 		return fmt.Errorf("a look of kind %d", kind)
 	}
 	r := c.takePeerReq(p, prLook)
 	r.op, r.sector, r.bytes, r.id, r.flags = OpRead, k.Sector, k.Size, k.BlockID, k.Flags
 	p.unacked++
-	if p.dev.disk != state.UpToDate || p.dev.inDevice(k.Sector, k.Size, kind.MostBytes()) != nil { // It may have crossed a resize.
+	if p.dev.inDevice(k.Sector, k.Size, kind.MostBytes()) != nil || !r.mayAnswerLook() { // It may have crossed a resize.
 		c.answerLook(r, lookRefused, look.Sum{})
 		return nil
 	}
@@ -68,6 +71,14 @@ func (c *Core) onLook(_ *Connection, p *PeerDevice, ev *Event) error {
 
 func (r *peerReq) lookKind() look.Kind { return lookFlags(r.flags).kind() }
 
+// mayAnswerLook reports whether our copy counts for a peer's look or question.
+func (r *peerReq) mayAnswerLook() bool {
+	if r.lookKind() >= look.AskOpinion {
+		return r.mayAnswerQuestion()
+	}
+	return r.p.dev.disk == state.UpToDate
+}
+
 // lookRead answers a peer's look with what our disk has read.
 func (c *Core) lookRead(r *peerReq, ev *Event) {
 	d := r.p.dev
@@ -76,13 +87,13 @@ func (c *Core) lookRead(r *peerReq, ev *Event) {
 	r.buf, ev.Buf = ev.Buf, 0
 	check := uint32(ours.Check) << lookCheckShift
 	switch {
-	case d.disk != state.UpToDate:
+	case !r.mayAnswerLook():
 		c.answerLook(r, lookRefused, look.Sum{})
 	case ours.IsUnreadable:
 		c.answerLook(r, lookUnreadable|check, look.Sum{})
 	case ours.IsHole:
 		c.answerLook(r, lookHole, look.Sum{})
-	case r.lookKind() == look.Data:
+	case r.lookKind() == look.Data, r.lookKind() == look.AskData:
 		c.replyData(r)
 	default:
 		c.answerLook(r, check, ours.Sum)
@@ -101,6 +112,9 @@ func (c *Core) answerLook(r *peerReq, flags uint32, sum look.Sum) {
 // onLookReply takes a peer's answer to our look, which is a P_LOOK_REPLY or a P_DATA_REPLY.
 func (c *Core) onLookReply(n *Connection, p *PeerDevice, ev *Event) error {
 	k := ev.Packet
+	if k.BlockID&idOfQuestions != 0 {
+		return c.onAnswer(p, ev)
+	}
 	l := c.findLook(uint32(k.BlockID), n.node())
 	if l == nil || l.isAnswered {
 		return nil // The look was dropped.

@@ -111,6 +111,8 @@ type PeerDevice struct {
 // have told each other belongs here, unless its comment in PeerDevice says why it lasts. The values stay readable after
 // a connection has ended, until the next one is up.
 type onConnection struct {
+	likeness likeness
+
 	talk          *exchange9     // What the two nodes have exchanged in DRBD 9's dialect. Use the method exchange.
 	introduced    bool           // The peer has been told what our disk is.
 	attachedSince bool           // A disk was attached after that, before the volume was established.

@@ -317,7 +317,8 @@ func (c *Core) onDataRequest(n *Connection, p *PeerDevice, ev *Event) error {
 	r.op, r.sector, r.bytes, r.id = OpRead, k.Sector, k.Size, k.BlockID
 	r.thin = k.Code == wire.PRSThinReq
 	r.kept = kind == prRSRead && k.BlockID == idOfKept
-	r.isOffer = k.Code == wire.PCSumRSRequest && k.BlockID == idOfOffer && k.Size == unit.BlockSize && n.takesOffersOfCopies()
+	r.isOffer = k.Code == wire.PCSumRSRequest && (k.BlockID == idOfOffer || k.BlockID == idOfUnchangedOffer) && k.Size == unit.BlockSize &&
+		n.takesOffersOfCopies()
 	if k.Code == wire.PCSumRSRequest && (n.net.CsumsAlg != "" || r.isOffer) {
 		r.csum = true
 		c.preqs.keep(r, k.Digest)

@@ -214,6 +214,7 @@ func (d *Device) discardAll(then func(ok bool)) {
 // again (invariant 1).
 func (d *Device) markAllBlocks(chosen func(*PeerDevice) bool, then func(ok bool)) {
 	s := d.store
+	d.parting.End()
 	for node := range md.MaxNodes {
 		if s.Peer(node).BitmapIndex >= 0 && d.c.connOf(uint8(node)) == nil {
 			s.OweFullSyncLater(node)
@@ -246,5 +247,6 @@ func (p *PeerDevice) fullSync(then func(ok bool)) {
 		return
 	}
 	p.rs.ComeBack() // A running resync has passed some of these blocks.
+	p.dev.parting.End()
 	p.dev.store.OweFullSync(int(p.conn.peer), p.slot, then)
 }

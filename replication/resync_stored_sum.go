@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/urbd/urbd/replication/internal/interval"
+	"github.com/urbd/urbd/replication/look"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/transport/wire"
 )
@@ -13,13 +14,35 @@ import (
 // The target reads its own copy, and offers that copy's checksum. The source reads no data, and compares the offer with the
 // checksum that it has stored. If the two are equal it answers P_RS_KEPT, and the target writes what it has read as if the
 // source had sent it. So all rules for the data of a resync hold. The source's block is mended afterwards like any other.
+//
+// A source without a sure checksum answers the same if the target is known to have every answered write of that block.
 
 // StoredSum names to the shell the checksum that a disk stores for a block. A read of one block computes it from the data.
 // With MapOnly the shell reads no data, and gives the stored checksum in Event.Sum, or nothing if it knows none.
 const StoredSum = "stored-xxh3"
 
-// idOfOffer is the block id of a P_CSUM_RS_REQUEST whose digest is by StoredSum.
-const idOfOffer = wire.IDSyncer - 6
+const (
+	// idOfOffer is the block id of a P_CSUM_RS_REQUEST whose digest is by StoredSum.
+	idOfOffer = wire.IDSyncer - 6
+	// idOfUnchangedOffer is idOfOffer for a copy that is as it was when the disks parted.
+	idOfUnchangedOffer = wire.IDSyncer - 7
+)
+
+// idOfOffer returns the block id with which the target offers its copy.
+func (r *peerReq) idOfOffer() uint64 {
+	if r.p.conn.answersQuestions() && r.isUnchangedSinceParting() {
+		return idOfUnchangedOffer
+	}
+	return idOfOffer
+}
+
+// acceptsOffer reports whether the target's copy is right. stored is our sure checksum, or nil.
+func (r *peerReq) acceptsOffer(stored []byte) bool {
+	if stored != nil {
+		return r.p.dev.c.preqs.sums[r.idx].is(stored)
+	}
+	return r.id == idOfUnchangedOffer && r.p.copiesOfTarget(look.Doubt{First: uint64(unit.BitOf(r.sector)), Blocks: 1}) != 0
+}
 
 // offerOwnCopy repeats as an offer a request for one block that the source could not read, and reports whether it does.
 func (c *Core) offerOwnCopy(r *peerReq) bool {
@@ -43,7 +66,7 @@ func (c *Core) answerOffer(r *peerReq, stored []byte) {
 	switch {
 	case r.orphan || !p.conn.usable():
 		c.putPeerReq(r)
-	case c.preqs.sums[r.idx].is(stored) && p.dev.readResult(0) == 0:
+	case r.acceptsOffer(stored) && p.dev.readResult(0) == 0:
 		p.tellStampOfAnswer()
 		p.endFindings(r.sector, r.end())
 		c.answerAsKept(r)

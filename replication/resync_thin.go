@@ -210,7 +210,7 @@ func (c *Core) requestByCSum(r *peerReq, sum []byte) {
 		k.Digest = c.preqs.sums[r.idx].bytes()
 	}
 	if isOffered {
-		k.BlockID = idOfOffer
+		k.BlockID = r.idOfOffer()
 	}
 }
 

@@ -242,13 +242,13 @@ const (
 	toWrite access = true
 )
 
-// parting says how the last connection to a peer has ended.
-type parting uint8
+// farewell says how the last connection to a peer has ended.
+type farewell uint8
 
 const (
-	partedByFault       parting = iota // The connection broke or was forced down, or it is still up.
-	partedFromPrimary                  // It ended in order beside a Primary, and our disks were not outdated for it.
-	partedFromSecondary                // It ended in order, and the peer was Secondary.
+	partedByFault       farewell = iota // The connection broke or was forced down, or it is still up.
+	partedFromPrimary                   // It ended in order beside a Primary, and our disks were not outdated for it.
+	partedFromSecondary                 // It ended in order, and the peer was Secondary.
 )
 
 // partInOrder notes that the connection ends by agreement. It reports whether our disks have to be

@@ -45,6 +45,7 @@ func (p *PeerDevice) after(m *peerDeviceChange) {
 	if !p.isInSync() {
 		p.dev.store.Findings().Parted(int(p.conn.peer))
 	}
+	p.followParting(m)
 	p.followCover(m)
 	p.afterByRegime(m)
 	n := p.conn

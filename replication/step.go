@@ -45,6 +45,10 @@ func (c *Core) Step(ev *Event) {
 		c.onSlowReadError(ev)
 	case EvFlushFailed:
 		c.device(ev.Vol).shellsFlushFailed()
+	case EvQuestion:
+		c.onQuestion(ev)
+	case EvServedInDoubt:
+		c.onServedInDoubt(ev)
 	case EvPacket:
 		c.onPacket(ev)
 	case EvSent:
@@ -102,6 +106,8 @@ func (ev *Event) isPlainIO() bool {
 // isOfLook is isPlainIO for the steps of a look.
 func (ev *Event) isOfLook() bool {
 	switch ev.Kind {
+	case EvQuestion, EvServedInDoubt:
+		return true
 	case EvCommand:
 		return ev.Cmd.Kind == CmdLook
 	case EvDiskDone:
@@ -126,6 +132,9 @@ func (c *Core) Ready() *Effects {
 		if len(c.looks.all) > 0 {
 			c.advanceLooks()
 		}
+		if len(c.questions) > 0 {
+			c.expireQuestions()
+		}
 		if len(c.nine.twoPC.Out) > 0 {
 			c.runTransactionOutput()
 		}
@@ -140,6 +149,9 @@ func (c *Core) Ready() *Effects {
 	}
 	for _, d := range c.vols {
 		d.nameGeneration()
+		if d.parting.IsKnown() {
+			d.noteWritesSinceParting()
+		}
 		if d.recorded() {
 			d.watchDisk()
 		}

@@ -154,8 +154,10 @@ func (s *learner) learnAll(ctx context.Context, regions []uint64) error {
 				return err
 			}
 		}
-		if _, err := s.k.res.AskSums(ctx, s.volume, checksum.Learnt, region); err != nil {
-			return err
+		for at := region; at < min(region+checksum.RegionBytes, s.sums.Bytes); at += checksum.PageBytes {
+			if _, err := s.k.res.AskSums(ctx, s.volume, checksum.Relearn, at); err != nil {
+				return err
+			}
 		}
 		s.setLacking(regions[i+1:])
 	}

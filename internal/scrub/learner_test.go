@@ -46,7 +46,7 @@ func (s fakeSums) check(c look.Copy, disk map[uint64]byte, r look.Request) look.
 func (m member) AskSums(_ context.Context, _ uint32, kind checksum.Kind, offset uint64) (bool, error) {
 	m.c.mu.Lock()
 	defer m.c.mu.Unlock()
-	if kind == checksum.Learnt {
+	if kind == checksum.Relearn {
 		delete(m.c.sums[m.self].lacking, offset)
 	}
 	return m.c.sums[m.self].lacking[offset], nil

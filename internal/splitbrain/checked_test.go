@@ -17,6 +17,8 @@ const block = checksum.BlockBytes
 
 // guardedFile is a lower disk below a Guard, which does each operation at once.
 type guardedFile struct {
+	checksum.Peers // Nothing is read through the Guard.
+
 	t       *testing.T
 	file    *os.File
 	guard   *checksum.Guard
@@ -38,6 +40,7 @@ func (g *guardedFile) Issue(x *checksum.IO) {
 func (*guardedFile) Finish(uint64, checksum.Result) {}
 func (*guardedFile) Mismatch(uint64)                {}
 func (*guardedFile) FlushFailed()                   {}
+func (*guardedFile) Unlearnt()                      {}
 func (*guardedFile) Now() int64                     { return 1 }
 func (*guardedFile) Take() []byte                   { return make([]byte, block) }
 func (*guardedFile) Give([]byte)                    {}

@@ -17,6 +17,7 @@ type loadState uint8
 const (
 	unread loadState = iota
 	reading
+	fetched // A page is in memory, and waits for its index.
 	ready
 )
 
@@ -33,18 +34,14 @@ type slot struct {
 	isWriting bool
 	isLeaving bool // It is being written to make room.
 
+	isUnreadable bool // Only for a page that is fetched.
+
+	// sure is nil unless this is a page of hints in which some entries are sure by now. It has a bit for each of those.
+	sure *[pageBlocks / 64]uint64
+
 	at int // Its place in cache.slots.
 	io IO
 }
-
-type stage uint8
-
-const (
-	isClosed stage = iota
-	isOpening
-	isOpen
-	isWritingIndex
-)
 
 // region is an index in memory, with those of its pages that are there too.
 type region struct {
@@ -52,17 +49,12 @@ type region struct {
 	index
 	number uint64
 	pages  [regionPages]*slot
-	stage  stage
 
-	changers  int  // The requests that may change it.
-	writing   int  // Its pages that are being written.
-	isVoid    bool // The stable index is known not to count.
-	wasOpened bool
-
-	isIdle    bool // Nothing has changed it since the last round of the closer.
-	isListed  bool // It is in closer.due or closer.batch.
-	isClosing bool // Nothing has changed it since its batch began.
-	openAt    int  // Its place in closer.open.
+	writing  int  // Its pages that are being written.
+	isListed bool // The storer has it in one of its lists.
+	isVoid   bool // The disk has no index of it, and none is due.
+	// isStranger says that its index was overwritten, or has never been written over older data. A hint that fits shows which.
+	isStranger bool
 }
 
 type cache struct {
@@ -75,7 +67,6 @@ type cache struct {
 	leaving int
 	shedAt  int64 // When more memory is to be given back, or 0.
 	spare   []*slot
-	edges   []uint64 // The result of wantedEdges.
 
 	pagesWriting int
 
@@ -84,23 +75,24 @@ type cache struct {
 
 // wantedPages calls f for each page that a request needs in memory.
 func (g *Guard) wantedPages(o *op, f func(region uint64, page int)) {
-	if o.kind == Survey || o.kind == Learnt {
+	if o.kind == Survey {
 		return
 	}
 	for page := o.touched.first / pageBlocks; page*pageBlocks < o.touched.end; page++ {
 		if !o.kind.needsEachPage() && blocksOfPage(page).within(o.touched) == blocksOfPage(page) {
 			continue
 		}
-		if o.kind.changesRegion() || g.mayKnow(page) {
+		if o.changesRegion() || g.mayKnow(page) {
 			f(page/regionPages, int(page%regionPages))
 		}
 	}
 }
 
-// mayKnow reports whether a page may have a sum.
+// mayKnow reports whether a page may have an entry other than Unknown.
 func (g *Guard) mayKnow(page uint64) bool {
 	if r := g.regions[page/regionPages]; r != nil && r.state == ready {
-		return r.known[page%regionPages] > 0
+		n := int(page % regionPages)
+		return r.pages[n] != nil || r.hashes[n] != 0 || r.isHinted(n)
 	}
 	return true
 }
@@ -110,7 +102,8 @@ func (g *Guard) admit(o *op) bool {
 	if g.pinCached(o) {
 		return true
 	}
-	edges, isBehind := g.wantedEdges(o), g.starved > 0
+	all, n := o.edgeBlocks()
+	edges, isBehind := all[:n], g.starved > 0
 	missing := g.pinSome(o) + len(edges)
 	if missing > 0 && (isBehind || !g.makeRoom(missing)) {
 		g.unpin(o)
@@ -146,27 +139,9 @@ func (g *Guard) pinCached(o *op) bool {
 }
 
 func (g *Guard) admitted(o *op) {
-	if o.isAdmitted = true; o.kind.changesRegion() {
+	if o.isAdmitted, o.replaced = true, g.replaced; o.changesRegion() {
 		g.beginChange(o)
 	}
-}
-
-// wantedEdges returns the blocks that a read wants in part, and that may have a sum.
-func (g *Guard) wantedEdges(o *op) []uint64 {
-	edges, n := o.edgeBlocks()
-	g.edges = g.edges[:0]
-	for _, block := range edges[:n] {
-		if !o.kind.reads() || !g.mayKnow(block/pageBlocks) {
-			continue
-		}
-		if r := g.regions[block/regionBlocks]; r != nil {
-			if p := r.pages[block/pageBlocks%regionPages]; p != nil && p.state == ready && At(p.mem, int(block%pageBlocks)) == Unknown {
-				continue
-			}
-		}
-		g.edges = append(g.edges, block)
-	}
-	return g.edges
 }
 
 // pinSome pins what a request needs and is in memory, and returns how many blocks are missing.
@@ -212,7 +187,7 @@ func (g *Guard) unpin(o *op) {
 
 // release undoes admit.
 func (g *Guard) release(o *op) {
-	if o.kind.changesRegion() {
+	if o.changesRegion() {
 		g.endChange(o)
 	}
 	g.unpin(o)

@@ -15,9 +15,9 @@ func (o *op) edgeOf(x *IO) *edge {
 	return &o.edges[1]
 }
 
-// edgeBlocks returns the blocks that a request touches without covering them.
+// edgeBlocks returns the blocks that a read touches without covering them.
 func (o *op) edgeBlocks() (edges [2]uint64, n int) {
-	if o.touched.isEmpty() {
+	if !o.kind.reads() || o.touched.isEmpty() {
 		return edges, 0
 	}
 	if o.touched.first < o.whole.first {
@@ -43,49 +43,25 @@ func (g *Guard) readEdges(o *op) (areAll bool) {
 	return read > 0 && read == o.touched.end-o.touched.first
 }
 
-// endRead checks a read whose I/O has ended and whose pages are loaded. Its result is that of advance.
-func (g *Guard) endRead(o *op) (isWaiting bool) {
-	if o.errno == 0 && !o.isPassed && (o.edges[0].isUnreadable || o.edges[1].isUnreadable) {
-		g.pass(o) // The bad sector may lie outside of the request. Its block can then not be checked.
-		return false
-	}
-	if o.errno == 0 && !o.isChecked {
-		o.isChecked = true
-		g.checkFirst(o)
-	}
-	if o.errno == 0 && !o.suspects.isEmpty() {
-		return !g.readAgain(o)
-	}
-	result := Result{Errno: o.errno}
-	if o.errno == 0 && o.kind != Read {
-		result.Lacks = g.fillIn(o)
-	}
-	g.finish(o, result)
-	return false
-}
-
-func (g *Guard) checkFirst(o *op) {
-	for block := o.whole.first; block < o.whole.end && len(o.pages) > 0; block++ {
-		if sum := o.sumOf(block); sum != Unknown && sum != Of(o.data(block)) {
-			o.suspect(block)
-		}
+// brought returns a whole block that a read has brought, or nil for an edge that cannot be read.
+func (o *op) brought(block uint64) []byte {
+	if o.whole.has(block) {
+		return o.data(block)
 	}
 	for i := range o.edges {
-		if e := &o.edges[i]; e.Mem != nil && !e.isUnreadable {
-			block := e.Off / BlockBytes
-			if sum := o.sumOf(block); sum != Unknown && sum != Of(e.Mem) {
-				o.suspect(block)
-			}
-			o.take(e.Off, e.Mem)
+		if e := &o.edges[i]; e.Mem != nil && !e.isUnreadable && e.Off == block*BlockBytes {
+			return e.Mem
 		}
 	}
+	return nil
 }
 
-func (o *op) suspect(block uint64) {
-	if o.isSpoiled = true; o.suspects.isEmpty() {
-		o.suspects = blocks{block, block + 1}
+// bring puts other data in the place of a block that a read has brought.
+func (o *op) bring(block uint64, data []byte) {
+	if mem := o.brought(block); mem != nil && !o.whole.has(block) {
+		copy(mem, data)
 	}
-	o.suspects = blocks{min(o.suspects.first, block), max(o.suspects.end, block+1)}
+	o.take(block*BlockBytes, data[:BlockBytes])
 }
 
 // take copies into a request's memory what it wants of data that were read at off.
@@ -94,13 +70,100 @@ func (o *op) take(off uint64, data []byte) {
 	copy(o.main.Mem[from-o.main.Off:], data[from-off:])
 }
 
+// judge returns the verdict on a block of a request whose pages are loaded. data is nil if the block cannot be checked.
+func (o *op) judge(block uint64, data []byte) verdict {
+	switch p := o.pageOf(block); {
+	case data == nil:
+		return isEmpty
+	case p == nil:
+		return Unknown.judge(data, true)
+	default:
+		return p.sumOf(block).judge(data, p.isSure(block))
+	}
+}
+
+// endRead checks a read whose I/O has ended and whose pages are loaded. Its result is that of advance.
+func (g *Guard) endRead(o *op) (isWaiting bool) {
+	if o.errno == 0 && !o.isPassed && (o.edges[0].isUnreadable || o.edges[1].isUnreadable) {
+		g.pass(o) // The bad sector may lie outside of the request. Its block can then not be checked.
+		return false
+	}
+	if o.errno == 0 && !o.isChecked {
+		o.isChecked = true
+		o.checkFirst()
+	}
+	if q := &o.inquiry; o.errno == 0 && q.isBegun {
+		if isWaiting, hasEnded := g.inquire(o); !hasEnded {
+			return isWaiting
+		}
+		o.suspects, q.outvotedHull = o.suspects.hull(q.outvotedHull), blocks{}
+	}
+	if o.errno == 0 && !o.suspects.isEmpty() {
+		return !g.readAgain(o)
+	}
+	g.endRecheck(o)
+	result := Result{Errno: o.errno, Opinion: o.opinion}
+	switch {
+	case o.errno != 0 || o.doubts.isEmpty():
+	case o.kind != Read:
+		result.Lacks = g.fillIn(o)
+	case o.isWatched && !o.inquiry.isBegun && !o.cannotLearn:
+		o.beginInquiry(o.doubts)
+		return g.endRead(o)
+	case g.isWorthAnotherRead(o):
+		g.release(o)
+		o.progress, g.isDue = progress{isWatched: true, reads: o.reads + 1}, true
+		return g.advance(o)
+	case !o.inquiry.isBegun || o.inquiry.hasUnsettled || o.doubts.overlaps(o.spoiled):
+		g.host.ServedInDoubt(o.doubts.first*BlockBytes, uint32(o.doubts.end-o.doubts.first)*BlockBytes)
+	}
+	g.finish(o, result)
+	return false
+}
+
+func (o *op) checkFirst() {
+	for block := o.touched.first; block < o.touched.end; block++ {
+		data, bit := o.brought(block), uint64(1)<<(block-o.touched.first)
+		switch v := o.judge(block, data); {
+		case o.kind == Vouch && v == isVouched:
+			o.opinion.Vouched |= bit
+		case o.kind == Vouch && v == isRotten:
+			o.opinion.Rotten |= bit
+		case v == isRotten:
+			o.suspects = o.suspects.hull(oneBlock(block))
+		case v == isInDoubt:
+			o.doubts = o.doubts.hull(oneBlock(block))
+		}
+		if data != nil && !o.whole.has(block) {
+			o.take(block*BlockBytes, data)
+		}
+	}
+	if o.kind == Learn && !o.suspects.isEmpty() { // The memory may be at fault.
+		o.cannotLearn = true
+	}
+}
+
+// beginRecheck gives a request the scratch memory, and has changes of its suspects wait. It returns false if another request
+// has that memory.
+func (g *Guard) beginRecheck(o *op) bool {
+	if g.rechecking == nil {
+		g.rechecking = o
+	}
+	return g.rechecking == o
+}
+
+func (g *Guard) endRecheck(o *op) {
+	if g.rechecking == o {
+		g.rechecking, g.isDue = nil, true
+	}
+}
+
 // readAgain begins the second read of suspects. It returns false if it has to wait: for the scratch memory, or for a change
 // that may be the cause of the mismatch.
 func (g *Guard) readAgain(o *op) bool {
-	if g.rechecking != nil && g.rechecking != o {
+	if !g.beginRecheck(o) {
 		return false
 	}
-	g.rechecking = o
 	for _, c := range g.changing {
 		if c.overlaps(o.suspects) && c.op.isPassed && c.op.kind.changesData() {
 			return false
@@ -120,27 +183,31 @@ func (g *Guard) checkAgain(o *op, errno int32) {
 	}
 	for data := o.again.Mem; len(data) > 0; data = data[BlockBytes:] {
 		block := o.suspects.first
-		if sum := o.sumOf(block); sum != Unknown && sum != Of(data) {
+		switch o.judge(block, data) {
+		case isRotten:
 			o.errno = ErrnoMismatch
 			g.mismatches++
 			g.host.Mismatch(block * BlockBytes)
+		case isInDoubt:
+			o.doubts = o.doubts.hull(oneBlock(block))
 		}
 		o.suspects.first++
+		o.bring(block, data)
 	}
-	o.take(o.again.Off, o.again.Mem)
 }
 
-// fillIn reports whether a checked read has blocks that are not zero and lack a sum. A request to Learn gives them one, if
-// nothing has changed them since its start.
+// fillIn reports whether a checked read has blocks in doubt. A request to Learn gives them a sum, if nothing has changed them
+// since its start.
 func (g *Guard) fillIn(o *op) (lacks bool) {
-	for block := o.whole.first; block < o.whole.end; block++ {
-		if o.sumOf(block) != Unknown || [BlockBytes]byte(o.data(block)) == [BlockBytes]byte{} {
-			continue // A thin pool may change zeroes when a neighbour is written.
+	doubts := o.doubts.within(o.whole)
+	for block := doubts.first; block < doubts.end; block++ {
+		switch data := o.data(block); {
+		case o.judge(block, data) != isInDoubt:
+		case o.kind != Learn || o.cannotLearn || o.spoiled.has(block):
+			lacks = true
+		default:
+			g.setSum(o.pageOf(block), block, learntOf(data))
 		}
-		if o.kind != Learn || o.isSpoiled {
-			return true
-		}
-		g.setSum(o.pageOf(block), block, Of(o.data(block)))
 	}
-	return false
+	return lacks
 }

@@ -2,25 +2,29 @@
 //
 //	| data | index, 64 pages, index, 64 pages, ..., label | bitmap | activity log | superblock |
 //
-// A page has the sums of 4 MiB. A region is 256 MiB, and its index has a hash of each of its pages. A block whose sum is
-// unknown is served unchecked. In doubt a sum is forgotten, because a false alarm is worse than a missing check.
+// A page has the sums of 4 MiB. A region is 256 MiB, and its index has a hash of each of its pages. The label lists the
+// regions that are open for changes.
+//
+// A sum is sure, or only a hint. A block that does not fit a sure sum is rotten. A block that does not fit a hint is in
+// doubt, and so is one that has data and no sum. In doubt the Guard asks another copy, and raises no alarm of its own.
 //
 // A Guard stands between the operations on data and the disk. To its caller a mismatch is a failed read, and a wait for
-// sums is a slow disk. The package is pure: its Host does the I/O and tells the time. So the engine and the simulator run
-// the same rules:
+// sums or for a peer is a slow disk. The package is pure: its Host does the I/O and tells the time. So the engine and the
+// simulator run the same rules:
 //
-//  1. A sum comes from a whole block that the disk has written, or from a request to Learn. Every other change makes it
-//     unknown, and so do two changes of one block that overlap in time.
+//  1. A sum comes from a whole block that the disk has written or zeroed, or from a read on which another copy agrees. A
+//     block lacks its sum after a write of a part of it, a failed write, or two changes that overlap in time.
 //  2. The caller leaves the memory of a write alone until the write has ended.
-//  3. A region changes only while it is open. It is opened by a durable write of a void index. It is closed by writing its
-//     pages, a flush, and writing its index. So a crash loses the sums of the open regions, and needs no recovery. Only
-//     a change that can give no sum skips the opening, where the index is void already, so that a thin disk stays thin.
-//  4. A page counts only if it fits the hash in its index. An index counts only if it fits its own hash, which covers its
-//     place and the disk's seal.
+//  3. A region changes only while the stable label says that it is open. It is closed by writing its pages and its index,
+//     a flush, and writing the label.
+//  4. A page is sure only if it fits the hash in its index. An index counts only if it fits its own hash, which covers its
+//     place and the disk's seal. All other pages are hints, and so are those of a region that was open at a crash or at a
+//     failed flush. A block that fits a hint was once written, so it is served.
 //  5. The caller has the seal in the stable superblock before it writes, and takes it out before it writes past the Guard.
-//  6. A read is checked in whole blocks. A hole is believed only where no sum is known.
+//  6. A read is checked in whole blocks. A hole is believed only where no block is known to have data.
 //  7. A mismatch counts only when a second read into other memory finds it too. Changes of those blocks wait meanwhile.
-//  8. After a failed flush the sums of all open regions are unknown.
+//  8. A block in doubt is not served or learnt before each disk whose copy counts has been asked. An equal copy ends the
+//     doubt. A different one wins if it fits the sum of its own disk, or our hint.
 //
 // docs/internals/checksums.md has the format, and the parts of other packages.
 package checksum

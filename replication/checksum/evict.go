@@ -39,12 +39,10 @@ func (g *Guard) wearDown(s *slot) bool {
 		s.isUsed = false
 	case s.page != isIndex:
 		g.evictPage(s)
-	case r.stage == isClosed && !r.isListed:
+	case !r.isListed:
 		g.evict(s)
 	default:
-		if r.stage == isOpen {
-			g.closeSoon(r)
-		}
+		g.storeInHurry()
 		return false
 	}
 	return true
@@ -68,7 +66,7 @@ func (g *Guard) evict(s *slot) {
 	g.free = append(g.free, s.mem)
 	if r := s.region; s.page == isIndex {
 		delete(g.regions, r.number)
-		g.hasAllIndexes = g.hasAllIndexes && !r.wasOpened
+		g.hasAllIndexes = g.hasAllIndexes && r.isVoid
 	} else {
 		r.pages[s.page] = nil
 		r.pins--

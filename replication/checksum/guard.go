@@ -13,11 +13,13 @@ type Guard struct {
 	plan Plan
 	host Host
 	cache
-	closer
+	census
+	zones
+	storer
+	mover *mover // It is nil unless the area is being moved.
 
-	void    []byte // The index of an open region.
-	label   IO
 	ownIO   int // How many of our own operations the disk has.
+	areaIO  int // Those of them that are for an index, a page or the label.
 	stopped func()
 
 	spareOps   []*op
@@ -27,12 +29,15 @@ type Guard struct {
 	scratch    []byte
 	starved    int // How many requests wait for memory.
 
+	asking       []*op // These wait for the answer of a peer.
+	lastQuestion uint64
+	relearning   *op // This one has the memory for long reads.
+	long         []byte
+
 	isBusy, isDue, isStopped bool
 	backlog                  []deferred // Calls from within the Host's methods.
 
-	surveyed   uint64 // The number of regions that known counts.
-	known      int64
-	mismatches uint64
+	mismatches, damaged, replaced uint64
 }
 
 // deferred is a new request or a completion.
@@ -45,14 +50,15 @@ type deferred struct {
 // New returns the Guard of a disk.
 func New(p Plan, h Host, m Memory) *Guard {
 	scratch := m.Scratch()
-	g := &Guard{plan: p, host: h, void: scratch[:BlockBytes], scratch: scratch[2*BlockBytes:]}
+	half := (len(scratch)/BlockBytes - 1) / 2 * BlockBytes
+	g := &Guard{plan: p, host: h, scratch: scratch[BlockBytes:][:half], long: scratch[BlockBytes+half:][:half]}
 	g.cache = cache{memory: m, regions: map[uint64]*region{}, hasAllIndexes: p.IsNew}
-	beginBlock(g.void, voidMark, p.Seal)
-	if p.IsNew { // Nothing waits for the label. Without it the next attach draws another seal.
-		g.surveyed = p.regions()
-		g.label = IO{Kind: Write, Off: p.LabelAt(), Mem: scratch[BlockBytes : 2*BlockBytes], FUA: true, job: writingLabel}
-		p.Label.Encode(p.Area, g.label.Mem)
-		g.issueOwn(&g.label)
+	g.label.Mem = scratch[:BlockBytes]
+	g.fitToPlan()
+	g.inheritOpenZones()
+	if p.IsNew {
+		g.isLabelDue = true
+		g.writeLabel()
 	}
 	return g
 }
@@ -83,7 +89,7 @@ func (g *Guard) Done(x *IO, errno int32) {
 // CacheLost is called when the disk has failed a flush or a durable write that went past the Guard.
 func (g *Guard) CacheLost() {
 	if !g.isStopped {
-		g.forgetOpenRegions()
+		g.doubtOpenZones()
 	}
 }
 
@@ -91,13 +97,24 @@ func (g *Guard) CacheLost() {
 // needs neither its area nor its memory any more. The seal must have left the stable superblock before.
 func (g *Guard) Stop(then func()) {
 	g.isStopped, g.stopped = true, then
+	g.dropQuestions(func(*op) bool { return true })
 	g.wake()
 }
 
+// Bytes returns the size of the data that can have sums.
+func (g *Guard) Bytes() uint64 { return g.plan.Start }
+
 // Stats returns the present figures.
 func (g *Guard) Stats() Stats {
-	return Stats{Seal: g.plan.Seal, Bytes: g.plan.Start, Surveyed: min(g.surveyed*RegionBytes, g.plan.Start), Known: uint64(max(g.known, 0)),
-		Mismatches: g.mismatches, CachedBytes: uint64(g.held) * BlockBytes, OpenRegions: len(g.open)}
+	for _, list := range [...][]*region{g.dirty, g.due, g.batch} {
+		for _, r := range list {
+			g.recount(r)
+		}
+	}
+	return Stats{Seal: g.plan.Seal, Bytes: g.plan.Start, Surveyed: min(g.surveyed*RegionBytes, g.plan.Start),
+		Known: g.total.known, Lacking: g.total.lacking, Hinted: g.total.hinted,
+		Mismatches: g.mismatches, Damaged: g.damaged, Replaced: g.replaced,
+		CachedBytes: uint64(g.held) * BlockBytes, OpenRegions: g.unsettled()}
 }
 
 // wake has everything that waits looked at.
@@ -122,7 +139,11 @@ func (g *Guard) catchUp() {
 		}
 		g.isDue = false
 		g.runWaiting()
-		g.closeRegions()
+		g.store()
+		g.closeZones()
+		g.writeLabel()
+		g.move()
+		g.tellSettled()
 	}
 	g.backlog, g.isBusy = g.backlog[:0], false
 	if then := g.stopped; then != nil && g.ownIO == 0 {
@@ -154,9 +175,26 @@ func (g *Guard) run(o *op) {
 }
 
 func (g *Guard) issueOwn(x *IO) {
-	x.IsOwn, x.Bytes = true, uint32(len(x.Mem))
+	if x.IsOwn = true; x.Kind != FindHole {
+		x.Bytes = uint32(len(x.Mem))
+	}
 	g.ownIO++
 	g.host.Issue(x)
+}
+
+// issueInArea reads or writes an index or a page, where the area has it now.
+func (g *Guard) issueInArea(s *slot) {
+	if m := g.mover; m != nil && m.isHolding {
+		m.held = append(m.held, s)
+		return
+	}
+	place := placeOf(s.region.number, s.page)
+	plan := g.planOf(place)
+	if s.io.Off = plan.at(place); s.io.job == writingIndex {
+		endBlock(s.mem, plan.Seal, s.io.Off)
+	}
+	g.areaIO++
+	g.issueOwn(&s.io)
 }
 
 func (g *Guard) done(x *IO, errno int32) {
@@ -164,7 +202,7 @@ func (g *Guard) done(x *IO, errno int32) {
 		g.ownIO--
 	}
 	if x.FUA && errno != 0 && errno != errnoNoSpace && !g.isStopped {
-		g.forgetOpenRegions() // A disk without FUA of its own has failed a flush.
+		g.doubtOpenZones() // A disk without FUA of its own has failed a flush.
 	}
 	if o := x.op; o != nil {
 		g.partDone(o, x, errno)
@@ -172,18 +210,22 @@ func (g *Guard) done(x *IO, errno int32) {
 		return
 	}
 	g.isDue = true
+	if x.slot != nil || x.job == writingLabel {
+		g.areaIO--
+	}
 	switch x.job {
 	case loading:
 		g.loaded(x.slot, errno)
-	case opening:
-		g.opened(x.slot.region, errno)
 	case writingPage:
 		g.pageWritten(x.slot, errno)
+	case writingIndex:
+		g.indexWritten(x.slot.region, errno)
 	case flushing:
 		g.flushed(errno)
-	case writingIndex:
-		g.indexWritten(x.slot.region)
 	case writingLabel:
+		g.labelWritten(errno)
+	case moving:
+		g.moved(errno)
 	default:
 		panic(fmt.Sprintf("checksum: I/O for job %d has no request", x.job))
 	}

@@ -7,6 +7,8 @@ import (
 
 // plainDisk is a Host and a Memory whose disk does each operation at once, and loses nothing.
 type plainDisk struct {
+	Peers
+
 	g       *Guard
 	blocks  map[uint64][]byte
 	results map[uint64]Result
@@ -27,6 +29,10 @@ func newPlainDisk(p Plan) *plainDisk {
 func (d *plainDisk) attach(p Plan) {
 	d.g, d.taken = nil, 0
 	d.g = New(p, d, d)
+	if label := d.held; p.IsNew {
+		d.held = nil
+		d.g.Done(label, 0)
+	}
 }
 
 func (d *plainDisk) Issue(x *IO) {
@@ -40,9 +46,9 @@ func (d *plainDisk) Issue(x *IO) {
 	if x.Kind == Write {
 		d.writes++
 	}
-	if x.job == writingPage && d.holdsPages {
+	if x.job == writingPage && d.holdsPages || d.g == nil {
 		d.held = x
-	} else if d.g != nil {
+	} else {
 		d.g.Done(x, 0)
 	}
 }
@@ -50,6 +56,7 @@ func (d *plainDisk) Issue(x *IO) {
 func (d *plainDisk) Finish(id uint64, r Result) { d.results[id] = r }
 func (d *plainDisk) Mismatch(uint64)            {}
 func (d *plainDisk) FlushFailed()               {}
+func (d *plainDisk) Unlearnt()                  {}
 func (d *plainDisk) Now() int64                 { return d.now }
 func (d *plainDisk) Give([]byte)                { d.taken-- }
 func (d *plainDisk) Surplus() int               { return 0 }
@@ -112,7 +119,7 @@ func TestSumsOutlastEvictionsAndAnAttach(t *testing.T) {
 }
 
 func TestOnlyTheFirstWriteOpensARegion(t *testing.T) {
-	d, data := newPlainDisk(testPlan(t)), make([]byte, BlockBytes)
+	d, data := newPlainDisk(testPlan(t)), bytes.Repeat([]byte{1}, BlockBytes)
 	d.writes = 0
 	for i := range uint64(10) {
 		d.do(t, Write, i<<22, data)
@@ -124,7 +131,7 @@ func TestOnlyTheFirstWriteOpensARegion(t *testing.T) {
 		d.now = d.g.NextTimer()
 		d.g.Tick()
 	}
-	if d.now != 60e9 {
+	if d.now != 600e9 {
 		t.Fatalf("the region is closed after %d ns", d.now)
 	}
 	d.now = d.g.NextTimer()
@@ -140,7 +147,7 @@ func TestAreaIsSmallAndCoversTheData(t *testing.T) {
 		if share := float64(end-a.Start) / float64(end); share > 0.003 {
 			t.Errorf("the sums take %.4f of %d bytes", share, end)
 		}
-		if at := a.pageAt(last/regionBlocks, int(last/pageBlocks%regionPages)); at >= a.LabelAt() {
+		if at := a.at(placeOf(last/regionBlocks, int(last/pageBlocks%regionPages))); at >= a.LabelAt() {
 			t.Errorf("on %d bytes the last page lies at %d, and the label at %d", end, at, a.LabelAt())
 		}
 	}
@@ -148,11 +155,11 @@ func TestAreaIsSmallAndCoversTheData(t *testing.T) {
 
 func TestAPageDoesNotChangeWhileItIsWritten(t *testing.T) {
 	d := newPlainDisk(testPlan(t))
-	d.do(t, Write, 0, make([]byte, BlockBytes))
+	d.do(t, Write, 0, bytes.Repeat([]byte{1}, BlockBytes))
 	d.holdsPages = true
 	d.g.Settle(func() {})
 	before := bytes.Clone(d.held.Mem)
-	d.g.Start(&Request{ID: 2, Kind: Write, Off: BlockBytes, Bytes: BlockBytes, Mem: make([]byte, BlockBytes)})
+	d.g.Start(&Request{ID: 2, Kind: Write, Off: BlockBytes, Bytes: BlockBytes, Mem: bytes.Repeat([]byte{2}, BlockBytes)})
 	if !bytes.Equal(d.held.Mem, before) {
 		t.Fatal("the page has changed")
 	}

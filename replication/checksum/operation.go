@@ -7,9 +7,24 @@ import "fmt"
 // blocks is a range of block numbers.
 type blocks struct{ first, end uint64 }
 
-func (b blocks) overlaps(other blocks) bool { return b.first < other.end && other.first < b.end }
+func (b blocks) overlaps(other blocks) bool { return !b.within(other).isEmpty() }
 
 func (b blocks) isEmpty() bool { return b.first >= b.end }
+
+func (b blocks) has(block uint64) bool { return b.first <= block && block < b.end }
+
+func oneBlock(block uint64) blocks { return blocks{block, block + 1} }
+
+// hull returns the smallest range that has both.
+func (b blocks) hull(other blocks) blocks {
+	switch {
+	case other.isEmpty():
+		return b
+	case b.isEmpty():
+		return other
+	}
+	return blocks{min(b.first, other.first), max(b.end, other.end)}
+}
 
 // within returns the part of b that lies in other.
 func (b blocks) within(other blocks) blocks {
@@ -30,26 +45,48 @@ type op struct {
 	regions []*region
 	pages   []*slot
 
-	edges    [2]edge
-	again    IO
-	suspects blocks // They have failed their sums once.
+	edges [2]edge
+	again IO
 
-	pending int // Its operations at the disk.
-	errno   int32
-
-	isWaiting, isAdmitted bool
-	isStarted             bool // It has waited for all that must come before its I/O.
-	isPassed              bool // The disk has got main.
-	isChecked             bool
-	isSpoiled             bool // It gives no sums.
+	pending   int // Its operations at the disk, and its question.
+	isWaiting bool
+	progress
+	lesson lesson
 }
 
+// progress is how far a request has got. A read may begin again.
+type progress struct {
+	errno int32
+
+	isAdmitted  bool
+	isStarted   bool // It has waited for all that must come before its I/O.
+	isPassed    bool // The disk has got main.
+	isChecked   bool
+	isWatched   bool // It is a read that may give sums, so it has to know of the changes beside it.
+	cannotLearn bool // It is such a read, and gives none.
+	reads       uint8
+
+	spoiled  blocks // Another request has changed these meanwhile, or an error may have.
+	suspects blocks // These have failed their sums once.
+	doubts   blocks // Some of these are in doubt.
+	replaced uint64 // Guard.replaced at its admission.
+	opinion  Opinion
+	inquiry  inquiry
+}
+
+// changesRegion reports whether a request may change a page or an index.
+func (o *op) changesRegion() bool { return o.isWatched || o.kind.changesData() }
+
 func (g *Guard) newOp(r *Request) *op {
-	end := r.Off + uint64(r.Bytes)
-	if r.Kind == Survey || r.Kind == Learnt {
-		end = r.Off + 1
+	off, end := r.Off, r.Off+uint64(r.Bytes)
+	switch r.Kind {
+	case Survey:
+		end = off + 1
+	case Relearn:
+		off -= off % PageBytes
+		end = max(min(off+PageBytes, g.plan.Start), off+1)
 	}
-	if r.Kind == Flush || end > g.plan.Start && !g.isStopped || r.Kind.needsEachPage() && r.Bytes > MostBytes {
+	if r.Kind == Flush || end > g.plan.Start && !g.isStopped || r.Kind.needsEachPage() && end-off > MostBytes {
 		panic(fmt.Sprintf("checksum: request of kind %d for %d bytes at %d, on a disk of %d", r.Kind, r.Bytes, r.Off, g.plan.Start))
 	}
 	var o *op
@@ -63,8 +100,12 @@ func (g *Guard) newOp(r *Request) *op {
 	if r.Kind.reads() {
 		o.main.Kind = Read
 	}
-	o.touched = blocks{r.Off / BlockBytes, ceil(end, BlockBytes)}
-	o.whole = blocks{ceil(r.Off, BlockBytes), end / BlockBytes}
+	o.touched = blocks{off / BlockBytes, ceil(end, BlockBytes)}
+	o.whole = blocks{ceil(off, BlockBytes), end / BlockBytes}
+	o.main.IsOwn, o.isWatched = false, r.Kind == Learn || r.Kind == Relearn
+	if r.Kind == Relearn {
+		o.lesson = lesson{left: o.touched}
+	}
 	return o
 }
 
@@ -81,8 +122,11 @@ func (g *Guard) advance(o *op) (isWaiting bool) {
 		return true
 	}
 	isLoaded := g.load(o)
+	if o.kind == Relearn {
+		return !isLoaded || g.relearn(o)
+	}
 	if !o.isStarted {
-		if o.kind.changesRegion() && !g.mayChange(o) {
+		if o.changesRegion() && !g.mayChange(o) {
 			return true
 		}
 		o.isStarted = true
@@ -95,7 +139,7 @@ func (g *Guard) advance(o *op) (isWaiting bool) {
 		return true
 	case o.pending > 0:
 		return false
-	case o.kind.changesRegion() && o.meetsPageWrite():
+	case o.changesRegion() && o.meetsPageWrite():
 		return true
 	case o.kind.reads():
 		return g.endRead(o)
@@ -109,8 +153,8 @@ func (g *Guard) advanceUnguarded(o *op) {
 	case o.pending > 0:
 	case !o.kind.needsDisk():
 		g.finish(o, Result{Errno: ErrnoStopped})
-	case !o.isPassed || !o.suspects.isEmpty(): // The memory of a suspect may have a bad first read.
-		o.errno, o.suspects = 0, blocks{}
+	case !o.isPassed || !o.suspects.isEmpty() || o.inquiry.isBegun: // Its memory may have a bad first read, or a peer's copy.
+		o.errno, o.suspects, o.inquiry.isBegun = 0, blocks{}, false
 		g.pass(o)
 	default:
 		g.finish(o, Result{Errno: o.errno})
@@ -134,6 +178,8 @@ func (g *Guard) partDone(o *op, x *IO, errno int32) {
 		o.edgeOf(x).isUnreadable = errno != 0
 	case readingAgain:
 		g.checkAgain(o, errno)
+	case replacing:
+		g.endReplacement(o, errno)
 	}
 }
 
@@ -149,9 +195,7 @@ func (g *Guard) conclude(o *op) Result {
 	case Lookup:
 		g.lookUp(o)
 	case Survey:
-		return Result{Lacks: g.survey(o.regions[0])}
-	case Learnt:
-		o.regions[0].isLacking = o.regions[0].isLacking && (o.errno != 0 || o.isSpoiled)
+		return g.survey(o.regions[0])
 	default:
 		if o.isPassed || o.errno == 0 { // Otherwise its region could not be opened, and nothing has changed.
 			g.applyChange(o)
@@ -160,35 +204,32 @@ func (g *Guard) conclude(o *op) Result {
 	return Result{Errno: o.errno}
 }
 
-// sumOf returns the sum of a block of a request whose pages are loaded.
-func (o *op) sumOf(block uint64) Sum {
-	if p := o.pageOf(block); p != nil {
-		return At(p.mem, int(block%pageBlocks))
-	}
-	return Unknown
+// regionOf returns the region of a block of a request.
+func (o *op) regionOf(block uint64) *region {
+	return o.regions[block/regionBlocks-o.touched.first/regionBlocks]
 }
 
 // pageOf returns the page of a block of a request, or nil if that is not in memory.
 func (o *op) pageOf(block uint64) *slot {
-	r := o.regions[block/regionBlocks-o.touched.first/regionBlocks]
-	if p := r.pages[block/pageBlocks%regionPages]; p != nil && p.state == ready {
+	if p := o.regionOf(block).pages[block/pageBlocks%regionPages]; p != nil && p.state == ready {
 		return p
 	}
 	return nil
 }
 
-// knowsAny reports whether a block of a request has a sum.
+// knowsAny reports whether a block of a request has had data, by its sum or its hint.
 func (g *Guard) knowsAny(o *op) bool {
 	for page := o.touched.first / pageBlocks; page*pageBlocks < o.touched.end; page++ {
-		r, part := g.regions[page/regionPages], blocksOfPage(page).within(o.touched)
-		if r.known[page%regionPages] == 0 {
+		r, part := o.regionOf(page*pageBlocks), blocksOfPage(page).within(o.touched)
+		if r.known[page%regionPages]+r.lacking[page%regionPages] == 0 {
 			continue
 		}
-		if part == blocksOfPage(page) {
+		p := o.pageOf(part.first)
+		if part == blocksOfPage(page) || p == nil {
 			return true
 		}
 		for block := part.first; block < part.end; block++ {
-			if o.sumOf(block) != Unknown {
+			if sum := p.sumOf(block); sum.isOfData() || sum == lacking {
 				return true
 			}
 		}
@@ -199,7 +240,11 @@ func (g *Guard) knowsAny(o *op) bool {
 func (g *Guard) lookUp(o *op) {
 	sums := o.main.Mem
 	for block := o.touched.first; block < o.touched.end; block++ {
-		le.PutUint32(sums[(block-o.touched.first)*SumBytes:], uint32(o.sumOf(block)))
+		sum := Unknown
+		if p := o.pageOf(block); p != nil && p.isSure(block) {
+			sum = p.sumOf(block).unlessMark()
+		}
+		put(sums, int(block-o.touched.first), sum)
 	}
 	for _, c := range g.changing {
 		if part := c.within(o.touched); !part.isEmpty() && c.op.kind.changesData() {
@@ -208,28 +253,16 @@ func (g *Guard) lookUp(o *op) {
 	}
 }
 
-// survey counts the sums of a region if that is the next one, and reports whether it has lost some.
-func (g *Guard) survey(r *region) bool {
-	if r.number == g.surveyed {
-		g.surveyed++
-		for _, known := range r.known {
-			g.known += int64(known)
-		}
-	}
-	return r.isLacking
-}
-
 // finish ends a request.
 func (g *Guard) finish(o *op, result Result) {
 	if o.isAdmitted {
 		g.release(o)
 	}
-	if g.rechecking == o {
-		g.rechecking = nil
+	if g.endRecheck(o); g.relearning == o {
+		g.relearning, g.isDue = nil, true
 	}
 	id := o.main.ID
-	o.main.Mem, o.suspects, o.errno = nil, blocks{}, 0
-	o.isAdmitted, o.isStarted, o.isPassed, o.isChecked, o.isSpoiled = false, false, false, false, false
+	o.main.Mem, o.progress = nil, progress{}
 	g.spareOps = append(g.spareOps, o)
 	g.isDue = g.isDue || len(g.waiting) > 0
 	g.host.Finish(id, result)

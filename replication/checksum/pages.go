@@ -1,52 +1,174 @@
 package checksum
 
-// This file reads indexes and pages, and writes pages.
+// This file reads indexes and pages, changes their entries, and writes pages.
 
-// load begins to read what a request lacks, and reports whether all of it is there.
+// load begins to read what a request lacks, and reports whether all of it is there. An index and its page are read at once.
 func (g *Guard) load(o *op) bool {
 	isLoaded := true
 	for _, r := range o.regions {
 		if r.state == unread && g.hasAllIndexes {
-			r.state, r.isVoid, r.isLacking = ready, true, !g.plan.IsBlank
+			clear(r.mem)
+			g.takeIndex(r, 0)
 		} else if r.state == unread {
-			g.read(&r.slot, g.plan.indexAt(r.number))
+			g.read(&r.slot)
 		}
 		isLoaded = isLoaded && r.state == ready
 	}
 	for _, p := range o.pages {
-		switch r := p.region; {
-		case p.state != unread || r.state != ready:
-		case r.known[p.page] == 0:
-			clear(p.mem)
+		if p.state == ready {
+			continue
+		}
+		r := p.region
+		sum, isUniform := uniformSum(r.hashes[p.page])
+		switch {
+		case p.state == reading:
+		case r.state == ready && isUniform && (sum != Unknown || !r.isHinted(p.page)):
+			fill(p.mem, sum)
 			p.state = ready
-		default:
-			g.read(p, g.plan.pageAt(r.number, p.page))
+		case p.state == unread:
+			g.read(p)
+		case r.state == ready:
+			g.takePage(p)
 		}
 		isLoaded = isLoaded && p.state == ready
 	}
 	return isLoaded
 }
 
-func (g *Guard) read(s *slot, off uint64) {
+func (g *Guard) read(s *slot) {
 	s.state = reading
-	s.io = IO{Kind: Read, Off: off, Mem: s.mem, job: loading, slot: s}
-	g.issueOwn(&s.io)
+	s.io = IO{Kind: Read, Mem: s.mem, job: loading, slot: s}
+	g.issueInArea(s)
 }
 
-// loaded takes an index or a page from the disk. What is torn, stale or unreadable has no sums.
 func (g *Guard) loaded(s *slot, errno int32) {
-	r := s.region
-	switch s.state = ready; {
-	case s.page == isIndex && errno != 0:
-		r.isLacking = true
-	case s.page == isIndex:
-		// Only zeroes prove that the stable index is void. Anything else may be misread, or be what a failed opening has left
-		// in the disk's cache. Such a block takes room on a thin disk already, so the opening costs none.
-		r.isVoid = !r.decode(&g.plan, r.number, s.mem) && [BlockBytes]byte(s.mem) == [BlockBytes]byte{}
-	case errno != 0 || r.known[s.page] == 0 || hashOfPage(s.mem) != r.hashes[s.page]:
-		r.isLacking = r.isLacking || r.known[s.page] > 0
-		g.forgetPage(r, s.page)
+	if s.page != isIndex {
+		s.state, s.isUnreadable = fetched, errno != 0
+	} else if !g.isStopped {
+		g.takeIndex(s.region, errno)
 	}
+}
+
+// takeIndex takes an index from the disk. Without one that counts, all pages of the region are hints.
+func (g *Guard) takeIndex(r *region, errno int32) {
+	pages, isStale := g.plan.pagesOf(r.number), g.summaries[r.number].isStale
+	seal := g.planOf(placeOf(r.number, isIndex)).Seal
+	isWhole, hasSeal := errno == 0 && isWholeIndex(r.mem, r.io.Off), sealOf(r.mem) == seal
+	// Only zeroes prove that there is no index. Anything else may be misread, and takes room on a thin disk already.
+	r.state, r.isVoid = ready, errno == 0 && isZero(r.mem)
+	switch {
+	case isWhole && hasSeal:
+		r.decode(r.mem, pages)
+	case isWhole, r.isVoid: // The region has not changed under this seal.
+		if !g.plan.IsBlank {
+			r.hinted = pages
+		}
+	case isStale || errno == 0 && hasMark(r.mem, voidMark): // It was open at a crash.
+		r.hinted = pages
+	case errno != 0 || hasSeal:
+		g.damaged++
+		g.hint(r, pages)
+	default:
+		r.hinted, r.isStranger = pages, !g.plan.IsNew
+	}
+	if isStale {
+		g.hint(r, pages)
+	}
+	g.recount(r)
+}
+
+// takePage takes a page from the disk. One that is torn, stale or damaged is a hint.
+func (g *Guard) takePage(p *slot) {
+	r := p.region
+	if p.state = ready; p.isUnreadable {
+		clear(p.mem)
+	}
+	if !r.isHinted(p.page) && (p.isUnreadable || hashOfPage(p.mem) != r.hashes[p.page]) {
+		g.damaged++
+		g.hint(r, 1<<p.page)
+	}
+	if blocks := g.plan.Start/BlockBytes - p.blocks().first; blocks < pageBlocks {
+		clear(p.mem[blocks*SumBytes:]) // The disk may have been larger.
+	}
+	known, lacks := r.known[p.page], r.lacking[p.page]
+	r.known[p.page], r.lacking[p.page] = 0, 0
+	for n := range pageBlocks {
+		r.count(p.page, At(p.mem, n), 1)
+	}
+	if !r.isHinted(p.page) && (known != r.known[p.page] || lacks != r.lacking[p.page]) { // Release 0.5 counts the sums of zeroes too.
+		g.recount(r)
+	}
+}
+
+// hint makes hints of some pages of a region.
+func (g *Guard) hint(r *region, pages uint64) {
+	r.hinted |= pages
+	for n, p := range r.pages {
+		if p != nil && pages&(1<<n) != 0 {
+			p.sure = nil
+		}
+	}
+	g.noteChange(r)
+	g.recount(r)
+}
+
+func (p *slot) blocks() blocks { return blocksOfPage(p.region.number*regionPages + uint64(p.page)) }
+
+func (p *slot) sumOf(block uint64) Sum { return At(p.mem, int(block%pageBlocks)) }
+
+func (p *slot) isSure(block uint64) bool {
+	return !p.region.isHinted(p.page) || p.sure != nil && p.sure[block%pageBlocks/64]&(1<<(block%64)) != 0
+}
+
+// setSum gives a block a sure entry.
+func (g *Guard) setSum(p *slot, block uint64, sum Sum) {
+	r, was := p.region, p.sumOf(block)
+	if !g.zoneOf(r).isStable {
+		panic("checksum: a sum changes in a region that is not open")
+	}
+	if r.isHinted(p.page) {
+		if p.sure == nil {
+			p.sure = new([pageBlocks / 64]uint64)
+		}
+		p.sure[block%pageBlocks/64] |= 1 << (block % 64)
+		r.isVoid = false
+	}
+	if was == sum {
+		return
+	}
+	put(p.mem, int(block%pageBlocks), sum)
+	r.count(p.page, was, -1)
+	r.count(p.page, sum, 1)
+	if !p.isDirty {
+		p.isDirty = true
+		g.noteChange(r)
+	}
+	if sum == lacking && !g.summaries[r.number].isUnlearnt() {
+		g.recount(r)
+	}
+}
+
+func (x *index) count(page int, sum Sum, more int) {
+	if sum.isOfData() {
+		x.known[page] += uint16(more)
+	} else if sum == lacking {
+		x.lacking[page] += uint16(more)
+	}
+}
+
+// setPage gives all blocks of a page the same sure entry, without reading the page.
+func (g *Guard) setPage(r *region, page int, sum Sum) {
+	p, hash := r.pages[page], uniformHash(sum)
+	if r.hashes[page] == hash && !r.isHinted(page) && (p == nil || !p.isDirty) {
+		return
+	}
+	r.hashes[page], r.plain[page], r.known[page], r.lacking[page] = hash, 0, 0, 0
+	r.hinted &^= 1 << page
+	if p != nil && p.state == ready {
+		fill(p.mem, sum)
+		p.isDirty, p.sure = false, nil
+	}
+	g.noteChange(r)
 }
 
 // meetsPageWrite reports whether a page of a request is being written. It must not change meanwhile, because a disk with
@@ -54,7 +176,7 @@ func (g *Guard) loaded(s *slot, errno int32) {
 func (o *op) meetsPageWrite() bool {
 	for _, r := range o.regions {
 		for page := 0; r.writing > 0 && page < regionPages; page++ {
-			if p := r.pages[page]; p != nil && p.isWriting && blocksOfPage(r.number*regionPages+uint64(page)).overlaps(o.touched) {
+			if p := r.pages[page]; p != nil && p.isWriting && p.blocks().overlaps(o.touched) {
 				return true
 			}
 		}
@@ -65,15 +187,27 @@ func (o *op) meetsPageWrite() bool {
 // writePage begins to write a dirty page.
 func (g *Guard) writePage(p *slot) {
 	r := p.region
-	if p.isDirty = false; r.known[p.page] == 0 {
-		r.hashes[p.page] = 0
+	p.isDirty, r.hashes[p.page], r.plain[p.page] = false, hashOfPage(p.mem), 0
+	if _, isUniform := uniformSum(r.hashes[p.page]); isUniform {
 		return
 	}
-	r.hashes[p.page], p.isWriting = hashOfPage(p.mem), true
+	r.plain[p.page], p.isWriting = plainSums(p.mem), true
 	r.writing++
 	g.pagesWriting++
-	p.io = IO{Kind: Write, Off: g.plan.pageAt(r.number, p.page), Mem: p.mem, job: writingPage, slot: p}
-	g.issueOwn(&p.io)
+	p.io = IO{Kind: Write, Mem: p.mem, job: writingPage, slot: p}
+	g.issueInArea(p)
+}
+
+// plainSums returns the number that an index has for a page at offPlain.
+func plainSums(page []byte) (sums uint16) {
+	for n := range pageBlocks {
+		if sum := At(page, n); !sum.isMark() {
+			sums++
+		} else if sum != Unknown {
+			return 0
+		}
+	}
+	return sums
 }
 
 func (g *Guard) pageWritten(p *slot, errno int32) {
@@ -81,8 +215,7 @@ func (g *Guard) pageWritten(p *slot, errno int32) {
 	p.region.writing--
 	g.pagesWriting--
 	if errno != 0 {
-		p.region.isLacking = true
-		g.forgetPage(p.region, p.page)
+		g.hint(p.region, 1<<p.page)
 	}
 	if p.isLeaving {
 		p.isLeaving = false

@@ -1,5 +1,7 @@
 package checksum
 
+import "github.com/urbd/urbd/replication/look"
+
 // This file has what a Guard and its caller say to each other.
 
 // Plan says where a disk keeps its sums, and under which seal.
@@ -13,9 +15,10 @@ type Plan struct {
 type Kind uint8
 
 const (
-	Read    Kind = iota
-	Examine      // A Read whose result says whether a block that is not zero lacks a sum.
-	Learn        // A Read that gives such blocks a sum. The caller knows that all good disks agree on them.
+	Read    Kind = iota // Other disks are asked about a block in doubt.
+	Examine             // A read that asks nobody. Its result says whether a block is in doubt.
+	Vouch               // A read of up to 64 whole blocks that none of them fails. Its result has the disk's Opinion.
+	Learn               // An Examine that gives the blocks in doubt a sum. The caller knows that all good disks agree on them.
 	FindHole
 	Write
 	Discard
@@ -23,13 +26,13 @@ const (
 	Clear
 	Flush // Only the Guard asks for this. Its caller's flushes go past it.
 
-	// The kinds from here on need no operation on data.
+	// The kinds from here on need no operation on the caller's data.
 
-	Lookup // Mem gets the sums of the blocks, as At reads them. A block that is being changed has none.
-	Forget // The sums of the blocks become unknown.
-	Survey // The result says whether the region at Off has lost sums. A survey of all regions in order completes Stats.Known.
-	Learnt // The region at Off no longer counts as one that has lost sums.
-	Probe  // The result says whether any block has a sum. It reads only the pages that the range covers in part.
+	Lookup  // Mem gets the sure sums of the blocks, as At reads them. A block that is being changed has none.
+	Forget  // The blocks lack their sums from now on.
+	Survey  // The result says which pages of the region at Off need a Relearn. A survey of all regions completes the Stats.
+	Relearn // The blocks of the page at Off that have a hint or lack a sum are read, and get a sure one where rule 8 allows.
+	Probe   // The result says whether any block is known to have data. It reads only the pages that the range covers in part.
 )
 
 func (k Kind) reads() bool { return k <= Learn }
@@ -39,11 +42,10 @@ func (k Kind) needsDisk() bool { return k <= Flush }
 // changesData reports whether the data or the sums of a request's range are other ones afterwards.
 func (k Kind) changesData() bool { return k >= Write && k <= Clear || k == Forget }
 
-// changesRegion reports whether a request may change a page or an index.
-func (k Kind) changesRegion() bool { return k.changesData() || k == Learn || k == Learnt }
-
 // needsEachPage is false for the kinds that take a page as a whole if they cover it, and so need not read it.
-func (k Kind) needsEachPage() bool { return k.reads() || k == Write || k == Lookup }
+func (k Kind) needsEachPage() bool {
+	return k.reads() || k == Write || k == Lookup || k == Forget || k == Relearn
+}
 
 // MostBytes is the size of the largest request that needs each of its pages. Other requests may have up to 4 GiB.
 const MostBytes = 128 << 20
@@ -55,15 +57,23 @@ type Request struct {
 	FUA      bool
 	MayUnmap bool
 	Off      uint64
-	Bytes    uint32 // Survey and Learnt ignore it.
+	Bytes    uint32 // Survey and Relearn ignore it.
 	Mem      []byte
 }
 
 // Result is the end of a request.
 type Result struct {
-	Errno  int32
-	Lacks  bool // For Examine and Survey.
-	HasAny bool // For Probe.
+	Errno int32 // A Relearn goes on behind a block that is rotten or unreadable, and ends with that errno.
+
+	// Lacks says after Examine and Learn that a block is in doubt, and after Survey and Relearn that something is left to learn.
+	Lacks      bool
+	IsDisputed bool // For Relearn: a disk in sync has another copy of a block, and nothing shows which is right.
+	HasAny     bool // For Probe.
+	Opinion         // For Vouch.
+
+	// These are for Survey.
+	Pages uint64 // A bit for each page that needs a Relearn.
+	Next  uint64 // The first byte of the next region that has such pages or is not surveyed. Stats.Bytes or more if none is.
 }
 
 // These are the errnos that a Guard makes itself. They are those of Linux.
@@ -75,15 +85,18 @@ const (
 	errnoNoSpace int32 = 28 // ENOSPC is the disk's word that no earlier write was lost.
 )
 
-// IO is an operation that a Guard needs of its disk. Its Kind is none of Examine and Learn.
+// IO is an operation that a Guard needs of its disk. Its Kind for a read is Read.
 type IO struct {
 	Request
-	IsOwn bool // It is in the Guard's memory. Otherwise it is the caller's request, with the same ID.
+	IsOwn bool // It is the Guard's own, also if it is for data. Otherwise it is the caller's request, with the same ID.
 
 	job  job
 	op   *op
 	slot *slot
 }
+
+// IsReplacement reports whether an operation writes a peer's copy over a block of data.
+func (x *IO) IsReplacement() bool { return x.job == replacing }
 
 // job says what an IO is for.
 type job uint8
@@ -92,12 +105,13 @@ const (
 	passing job = iota
 	readingEdge
 	readingAgain
+	replacing
 	loading
-	opening
 	writingPage
-	flushing
 	writingIndex
+	flushing
 	writingLabel
+	moving
 )
 
 // Host does the I/O of a Guard, and hears its results. It may call the Guard from within these methods.
@@ -110,8 +124,22 @@ type Host interface {
 	Mismatch(off uint64)
 	// FlushFailed says that the disk has failed a flush of the Guard, and so may have lost other writes.
 	FlushFailed()
+	// Unlearnt says that a region needs a Relearn, which it did not when the Guard last had its index.
+	Unlearnt()
 	// Now returns the time in ns.
 	Now() int64
+
+	Peers
+}
+
+// Peers is a Guard's way to the other copies of its blocks.
+type Peers interface {
+	// Prospect says who can be asked next. It changes nothing.
+	Prospect(look.Doubt) look.Prospect
+	// Ask asks a peer. The Host calls Guard.Hear within seconds, also if no answer comes.
+	Ask(look.Question)
+	// ServedInDoubt says that blocks of a range leave the disk on its own word. No other copy may take their place silently.
+	ServedInDoubt(off uint64, bytes uint32)
 }
 
 // LeastBlocks is the memory that each Guard is sure to get. It is enough for the largest request.
@@ -131,11 +159,18 @@ type Memory interface {
 
 // Stats say how far a disk is protected.
 type Stats struct {
-	Seal        uint64
-	Bytes       uint64 // The size of the data that can have sums.
-	Surveyed    uint64 // Known counts the blocks below this byte.
-	Known       uint64 // How many blocks have a sum.
-	Mismatches  uint64 // How often a block has failed its sum.
+	Seal     uint64
+	Bytes    uint64 // The size of the data that can have sums.
+	Surveyed uint64 // The next three fields count at least what lies below this byte.
+	Known    uint64 // How many blocks have data and a sure sum.
+	Lacking  uint64 // How many blocks of sure pages were written, and have no sum.
+	Hinted   uint64 // How many pages are only hints.
+
+	// These count since the attach.
+	Mismatches uint64 // How often a block has failed its sum.
+	Damaged    uint64 // How many indexes and pages were found damaged.
+	Replaced   uint64 // How many blocks were taken from the target of a resync.
+
 	CachedBytes uint64
-	OpenRegions int
+	OpenRegions int // It is 0 if Settle has nothing to do.
 }

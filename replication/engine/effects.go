@@ -25,6 +25,14 @@ func (e *Engine) start(fx *replication.Effects) {
 	for i := range fx.Disk {
 		e.startDisk(&fx.Disk[i])
 	}
+	for _, w := range fx.Coming {
+		if s := e.volume(w.Vol).sums; s != nil {
+			s.guard.Prepare(w.Sector.Bytes())
+		}
+	}
+	for i := range fx.Answers { // The Guard has seen the writes of these effects by now.
+		e.hear(&fx.Answers[i])
+	}
 	for i := range fx.Complete {
 		e.complete(&fx.Complete[i])
 	}
@@ -167,6 +175,8 @@ func kindOf(d *replication.DiskIO) checksum.Kind {
 			return checksum.Examine
 		case d.Reading == look.Learning:
 			return checksum.Learn
+		case d.Reading == look.Vouching:
+			return checksum.Vouch
 		}
 		return checksum.Read
 	case replication.OpWrite:
@@ -196,7 +206,7 @@ func (v *volume) guarded(r *checksum.Request) {
 // perform gives an operation to the disk as it is.
 func (v *volume) perform(id uint64, r *checksum.Request) {
 	switch n := uint64(r.Bytes); r.Kind {
-	case checksum.Read, checksum.Examine, checksum.Learn:
+	case checksum.Read, checksum.Examine, checksum.Vouch, checksum.Learn:
 		v.disk.Read(id, r.Off, r.Mem)
 	case checksum.FindHole:
 		v.findHole(id, r.Off, n)

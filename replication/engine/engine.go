@@ -59,6 +59,9 @@ type Config struct {
 	// Mismatch is called in a goroutine when the block at the byte off has failed its sum, at most once a second for each
 	// disk. It may be nil.
 	Mismatch func(vol uint16, off uint64)
+	// SumsLack is called in a goroutine when a region of a volume's disk begins to need a checksum.Relearn. Regions that do so
+	// during a call share the next one.
+	SumsLack func(vol uint16)
 
 	// SaveOverwritten is called in a goroutine with the blocks that one write of a resync is about to change, although only
 	// a crash has marked them. The write waits for the call, which therefore must not take long. It may be nil.

@@ -211,6 +211,8 @@ func (v *volume) checkForHang() {
 		x := &e.ios.all[i]
 		switch {
 		case !x.busy || x.vol != v || x.lost != nil:
+		case x.sums != nil && x.part == nil: // The disk does not have it. What it waits for is checked, or is a peer.
+			x.seen = 0
 		case x.seen == 0:
 			x.seen = e.now
 		case e.now-x.seen >= v.hang.limit():

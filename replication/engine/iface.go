@@ -6,6 +6,7 @@ import (
 
 	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/look"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/transport/wire"
@@ -17,6 +18,7 @@ import (
 
 // Core is what the engine needs of a replication.Core.
 type Core interface {
+	Prospect(vol uint16, d look.Doubt) look.Prospect
 	Step(*replication.Event)
 	Ready() *replication.Effects
 	NextTimer() int64

@@ -52,7 +52,9 @@ func (e *Engine) inspect(x *io, ev *replication.Event) {
 	if x.buf != 0 {
 		mem = e.pool.mem(uint32(x.buf))[:x.bytes]
 	}
-	if x.sum != "" && x.sum != look.Algorithm {
+	if x.sum == look.Opinion {
+		ev.Sum = x.opinion.Append(e.scratch[:0], mem)
+	} else if x.sum != "" && x.sum != look.Algorithm {
 		ev.Sum = e.sum(x.sum)(e.scratch[:0], mem)
 		if ev.Errno != 0 {
 			clear(ev.Sum)

@@ -23,6 +23,7 @@ type io struct {
 	flushes    bool   // Its failure may mean that the cache of the disk is lost.
 	tellsCheck bool   // The core wants to know whether the data have sums.
 	lacksSums  bool   // What the Guard has said of a read that asked.
+	opinion    checksum.Opinion
 	bytes      uint32
 	sums       *storedSums  // Their Guard has the operation, or has issued it.
 	part       *checksum.IO // What the Guard waits for, while the disk has it.

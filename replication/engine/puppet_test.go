@@ -7,6 +7,7 @@ import (
 
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/engine"
+	"github.com/urbd/urbd/replication/look"
 )
 
 // puppet is a core that does what a test says. Its fields belong to the
@@ -47,6 +48,8 @@ func (p *puppet) CanReceive(replication.ConnIndex) bool { return !p.mayNot }
 func (p *puppet) Shown(int) (uint16, replication.Shown, bool) { return 0, replication.Shown{}, false }
 func (p *puppet) Status() *replication.Status                 { return &replication.Status{Name: "puppet"} }
 func (p *puppet) TradesNotes(uint8) bool                      { return true }
+
+func (p *puppet) Prospect(uint16, look.Doubt) look.Prospect { return look.Prospect{} }
 
 func (p *puppet) ConnOf(n uint8) (replication.ConnIndex, bool) {
 	for i, x := range p.peers {

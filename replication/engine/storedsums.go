@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/urbd/urbd/replication"
@@ -31,8 +33,9 @@ type storedSums struct {
 	askers    map[uint64]func(checksum.Result)
 	lastAsked uint64
 	stopped   []chan<- error
-	toldAt    int64 // When Config.Mismatch was last called.
-	isClosed  bool  // The disk is being let go, and the Guard has had its last chance to close regions.
+	toldAt    int64       // When Config.Mismatch was last called.
+	isLackDue atomic.Bool // A goroutine is about to call Config.SumsLack.
+	isClosed  bool        // The disk is being let go, and the Guard has had its last chance to close regions.
 }
 
 // StartSums has all I/O of a volume's disk keep and check sums from now on. The stable superblock has the plan's seal before
@@ -70,6 +73,27 @@ func (e *Engine) StopSums(ctx context.Context, vol uint16) error {
 				s.end(s.memory.arena.Close())
 			}
 		})
+	})
+	return errors.Join(err, failed)
+}
+
+// MoveSums moves the sums of a volume's disk to the area of a plan, which lies higher. The disk goes on checking meanwhile. The
+// stable superblock has no seal, and the caller stores that of the plan if there is no error.
+func (e *Engine) MoveSums(ctx context.Context, vol uint16, to checksum.Plan) error {
+	err, failed := call(ctx, e, func(reply chan<- error) {
+		s := e.anyVolume(vol).sums
+		if s == nil {
+			reply <- ErrNoSums
+			return
+		}
+		id := s.await(func(r checksum.Result) {
+			if r.Errno != 0 {
+				reply <- fmt.Errorf("move the checksums of volume %d: %w", vol, syscall.Errno(r.Errno))
+			} else {
+				reply <- nil
+			}
+		})
+		s.guard.Move(to, func(errno int32) { s.Finish(id, checksum.Result{Errno: errno}) })
 	})
 	return errors.Join(err, failed)
 }
@@ -130,7 +154,10 @@ func (v *volume) askSums(r checksum.Request, then func(checksum.Result)) error {
 	if s == nil {
 		return ErrNoSums
 	}
-	if size := s.guard.Stats().Bytes; r.Off >= size || r.Off+uint64(r.Bytes) > size {
+	if s.isClosed && r.Kind == checksum.Relearn { // It would open a region again.
+		return ErrNoSums
+	}
+	if size := s.guard.Bytes(); r.Off >= size || r.Off+uint64(r.Bytes) > size {
 		return fmt.Errorf("the checksums of volume %d end at byte %d", v.vol, size)
 	}
 	r.ID = s.await(then)
@@ -154,8 +181,11 @@ func (s *storedSums) start(r *checksum.Request) {
 func (s *storedSums) Issue(part *checksum.IO) {
 	e, id := s.v.e, part.ID
 	if part.IsOwn {
-		id = e.ios.get(io{vol: s.v, meta: true, sums: s, begun: e.now})
+		id = e.ios.get(io{vol: s.v, meta: true, findsHole: part.Kind == checksum.FindHole, sums: s, begun: e.now})
 		e.watchForStranded()
+		if s.v.changes != nil && part.IsReplacement() { // It has a peer's copy.
+			s.v.changes.Add(int64(part.Off), int64(part.Bytes))
+		}
 	}
 	e.ios.all[id].part = part
 	s.v.perform(id, &part.Request)
@@ -172,7 +202,7 @@ func (s *storedSums) partDone(id uint64, errno int32) {
 	}
 	if errno == 0 {
 		v.DiskProgress(id) // An operation of the core may be waiting for this one.
-	} else {
+	} else if !x.findsHole {
 		v.noteError(x, errno)
 	}
 	v.e.ios.put(id)
@@ -184,7 +214,7 @@ func (s *storedSums) partDone(id uint64, errno int32) {
 func (s *storedSums) Finish(id uint64, r checksum.Result) {
 	if id&asked == 0 {
 		x := &s.v.e.ios.all[id]
-		x.sums, x.lacksSums = nil, r.Lacks
+		x.sums, x.lacksSums, x.opinion = nil, r.Lacks, r.Opinion
 		s.v.DiskDone(id, r.Errno)
 	} else if then := s.askers[id]; then != nil {
 		delete(s.askers, id)
@@ -205,6 +235,16 @@ func (s *storedSums) FlushFailed() {
 	e := s.v.e
 	e.event(replication.EvFlushFailed).Vol = s.v.vol
 	e.step()
+}
+
+// Unlearnt implements checksum.Host.
+func (s *storedSums) Unlearnt() {
+	if tell := s.v.e.cfg.SumsLack; tell != nil && !s.isLackDue.Swap(true) {
+		go func() {
+			s.isLackDue.Store(false)
+			tell(s.v.vol)
+		}()
+	}
 }
 
 // Now implements checksum.Host.
@@ -239,8 +279,11 @@ func (e *Engine) tickSums() {
 
 // closeRegions is called when a disk is about to be let go. The disk has I/O in flight until its regions are closed.
 func (v *volume) closeRegions() {
-	if s := v.sums; s != nil && !s.isClosed && s.guard.Stats().OpenRegions > 0 {
-		s.isClosed, v.hang.awaited = true, letGoPatience
+	if s := v.sums; s != nil && !s.isClosed {
+		s.isClosed = true
+		if s.guard.Stats().OpenRegions > 0 {
+			v.hang.awaited = letGoPatience
+		}
 		s.guard.Settle(func() {})
 	}
 }

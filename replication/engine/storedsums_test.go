@@ -28,7 +28,7 @@ type guardedVolume struct {
 func newGuardedVolume(t *testing.T) *guardedVolume {
 	v := &guardedVolume{t: t, lower: &enginetest.Disk{Data: make([]byte, 1<<20)}, flushFailed: make(chan struct{}, 1)}
 	area, _ := checksum.AreaBelow(1 << 20)
-	v.plan = checksum.Plan{Area: area, Seal: 5, IsNew: true}
+	v.plan = checksum.Plan{Area: area, Seal: 5, IsBlank: true, IsNew: true}
 	v.e = start(t, engine.Config{Core: &puppet{step: v.step}})
 	var err error
 	v.q, err = enginetest.NewQueue(1)
@@ -97,7 +97,7 @@ func TestSums_TheCoreHearsOfTheirFailedFlush(t *testing.T) {
 	})
 	check(t, v.e.SettleSums(background(t)))
 	wait(t, v.flushFailed)
-	check(t, v.read()) // The write may have been lost with the cache, so its sum is forgotten.
+	check(t, v.read()) // The write may have been lost with the cache, so its sum is only a hint.
 }
 
 func TestSums_AWriteThatWaitsForThemFailsWithAHungDisk(t *testing.T) {

@@ -8,13 +8,17 @@ import (
 	"unsafe"
 
 	"github.com/urbd/urbd/replication/checksum"
+	"github.com/urbd/urbd/replication/look"
 	"github.com/urbd/urbd/ublk/uring"
 )
 
 // This file shares the memory for stored sums among the disks of all engines.
 
 const (
-	scratchBlocks = 34
+	scratchBlocks = 1 + 2*look.QuestionBlocks
+
+	// roomToGrow says for how many times its size a disk gets addresses, because its area may move and grow.
+	roomToGrow = 16
 
 	// contentionLasts is for how long after a disk has lacked its share the others keep to theirs. Each looks twice in that time.
 	contentionLasts = int64(70 * time.Second)
@@ -42,7 +46,7 @@ type sumMemory struct {
 }
 
 func (c *SumCache) open(a checksum.Area, now *int64, lock bool) (*sumMemory, error) {
-	blocks := scratchBlocks + checksum.LeastBlocks + min(c.limit, int64(a.End-a.Start)/checksum.BlockBytes+2*blockPages)
+	blocks := scratchBlocks + checksum.LeastBlocks + min(c.limit, roomToGrow*int64(a.End-a.Start)/checksum.BlockBytes+2*blockPages)
 	arena, err := uring.NewMem(int(blocks)*checksum.BlockBytes, uring.MemOptions{LockOnFault: lock, DontFork: true, SmallPages: true})
 	if err != nil {
 		return nil, fmt.Errorf("memory for checksums: %w", err)

@@ -164,7 +164,7 @@ func (s *views) read(view *View, index int, from, end int64) bool {
 	s.reads[id] = &oldRead{Volume: index, Offset: from, Data: mem, buf: buf, view: view}
 	view.reading++
 	s.e.watchForStranded()
-	x.v.guarded(&checksum.Request{ID: id, Kind: checksum.Read, Off: uint64(from), Bytes: uint32(len(mem)), Mem: mem})
+	x.v.guarded(&checksum.Request{ID: id, Kind: checksum.Examine, Off: uint64(from), Bytes: uint32(len(mem)), Mem: mem})
 	return true
 }
 

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"math/bits"
 
 	"github.com/urbd/urbd/replication/checksum"
 )
@@ -16,6 +17,7 @@ const probeFrom = 16 << 20
 // from the disk at any time before.
 func (view *View) Sums(index int, offset int64, length uint32) (sums []byte) {
 	x := view.Volumes[index]
+	view.settleDoubts(x, uint64(offset), uint64(offset)+uint64(length))
 	if length >= probeFrom && !view.askSums(x, checksum.Request{Kind: checksum.Probe, Off: uint64(offset), Bytes: length}).HasAny {
 		return nil
 	}
@@ -27,6 +29,17 @@ func (view *View) Sums(index int, offset int64, length uint32) (sums []byte) {
 		sums = append(sums, r.Mem...)
 	}
 	return sums
+}
+
+// settleDoubts has the other disks asked about the blocks in doubt of a range, so that those get a sum.
+func (view *View) settleDoubts(x *ViewVolume, from, end uint64) {
+	for region := from - from%checksum.RegionBytes; region < end; region += checksum.RegionBytes {
+		for pages := view.askSums(x, checksum.Request{Kind: checksum.Survey, Off: region}).Pages; pages != 0; pages &= pages - 1 {
+			if at := region + uint64(bits.TrailingZeros64(pages))*checksum.PageBytes; at < end && at+checksum.PageBytes > from {
+				view.askSums(x, checksum.Request{Kind: checksum.Relearn, Off: at})
+			}
+		}
+	}
 }
 
 func bytesOfSums(bytes int64) int64 { return bytes / checksum.BlockBytes * checksum.SumBytes }

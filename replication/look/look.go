@@ -25,12 +25,20 @@ const (
 	Holes              // Whether each copy is a hole. Nothing is read, and no write waits.
 	Data               // The data of one copy.
 	Forget             // The Learners forget their stored checksums of the range. Nothing is read.
+
+	// A Question travels as a look of one of these kinds. No Request has them.
+
+	AskOpinion
+	AskData
 )
 
 // MostBytes returns the size of the largest range that a look of this kind takes.
 func (k Kind) MostBytes() uint32 {
-	if k == Holes {
+	switch k {
+	case Holes:
 		return 1 << 30
+	case AskOpinion, AskData:
+		return QuestionBlocks * unit.BlockSize
 	}
 	return 1 << 20
 }
@@ -39,11 +47,12 @@ func (k Kind) MostBytes() uint32 {
 type Reading uint8
 
 const (
-	Checked    Reading = iota // The read fails with ErrnoMismatch if a block does not fit its checksum.
-	Examining                 // As Checked, and the shell reports a Check.
-	Learning                  // As Examining, but first each block that is not zero and has no checksum gets one.
+	Checked    Reading = iota // The read fails with ErrnoMismatch if a block does not fit its checksum. Peers are asked about a block in doubt.
+	Examining                 // As Checked, but no peer is asked, and the shell reports a Check.
+	Learning                  // As Examining, but first each block in doubt gets a checksum.
 	AsIs                      // Nothing is checked.
 	Forgetting                // The checksums of the range become unknown, and nothing is read.
+	Vouching                  // No block fails the read. The shell's digest is the disk's Opinion.
 )
 
 // ErrnoMismatch is EILSEQ. A shell ends a read with it if a block does not fit its stored checksum.
@@ -54,8 +63,8 @@ type Check uint8
 
 const (
 	Unchecked Check = iota // The disk stores no checksums, or the look has not asked.
-	Lacks                  // A block that is not zero has no checksum. All others fit theirs.
-	Fits                   // Each whole block fits its checksum, or is zero and has none.
+	Lacks                  // A block is in doubt. All others fit.
+	Fits                   // Each whole block fits its checksum or its hint, or is zero and has none.
 	Fails                  // A block does not fit its checksum. Such a copy also counts as unreadable.
 )
 

@@ -20,7 +20,7 @@ func (w *World) allowFalseAlarms(seed uint64) {
 // raiseFalseAlarm gives some ranges of blocks another digest on each node.
 func (n *Node) raiseFalseAlarm(io *replication.DiskIO, ev *replication.Event) {
 	const rangeInBlocks = 32
-	if n.w.raisesFalseAlarms && len(ev.Sum) > 0 && io.Sum != look.Algorithm && unit.BitOf(io.Sector)/rangeInBlocks%4 == 0 {
+	if n.w.raisesFalseAlarms && len(ev.Sum) > 0 && io.Sum != look.Algorithm && io.Sum != look.Opinion && unit.BitOf(io.Sector)/rangeInBlocks%4 == 0 {
 		ev.Sum[0] ^= n.ID + 1
 		n.w.findsEqualBlocks = true
 	}

@@ -12,7 +12,7 @@ import (
 // inspect fills ev with what the core has asked about the data of a read: their checksum, whether they are all zero,
 // and which pieces are not zero. FNV-1a stands in for all hashes but that of looks. The XOR of all sectors stands in
 // for a CRC, which is just as linear: the same change to two sectors leaves it as it is.
-func inspect(io *replication.DiskIO, data []uint64, ev *replication.Event) {
+func inspect(io *replication.DiskIO, data []uint64, opinion checksum.Opinion, ev *replication.Event) {
 	h, zero := uint64(0xcbf29ce484222325), true
 	var crc uint32
 	piece := int(replication.PieceSize(io.Bytes) / 512)
@@ -29,6 +29,8 @@ func inspect(io *replication.DiskIO, data []uint64, ev *replication.Event) {
 	}
 	if io.Sum == look.Algorithm {
 		ev.Sum = sumOfLook(data)
+	} else if io.Sum == look.Opinion {
+		ev.Sum = opinion.Append(nil, bytesOf(data))
 	} else if io.Sum == replication.StoredSum {
 		ev.Sum = binary.BigEndian.AppendUint32(nil, uint32(checksum.Of(bytesOf(data))))
 	} else if strings.HasPrefix(io.Sum, "crc") {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/checksum"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/transport/wire"
 )
@@ -414,7 +415,7 @@ func (e *endpoint) packet(which wire.Stream, m *message) {
 		}
 		ev.Buf = n.takeBuf(m.data)
 		if alg := replication.PayloadSum(p); alg != "" {
-			inspect(&replication.DiskIO{Sum: alg, Bytes: p.DataLen}, m.data, &ev)
+			inspect(&replication.DiskIO{Sum: alg, Bytes: p.DataLen}, m.data, checksum.Opinion{}, &ev)
 		}
 	}
 	if !n.w.quiet {

@@ -268,6 +268,12 @@ func (n *Node) start(fx *replication.Effects) {
 	for i := range fx.Disk {
 		n.startDisk(fx.Disk[i])
 	}
+	for _, x := range fx.Coming {
+		n.volume(x.Vol).sums.prepare(x.Sector)
+	}
+	for _, x := range fx.Answers {
+		n.volume(x.Vol).sums.hear(x.Answer)
+	}
 	for i := range fx.Send {
 		n.send(&fx.Send[i])
 	}

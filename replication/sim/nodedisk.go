@@ -2,6 +2,7 @@ package sim
 
 import (
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/checksum"
 	"github.com/urbd/urbd/replication/look"
 )
 
@@ -60,11 +61,12 @@ func (n *Node) startMeta(m replication.MetaIO) {
 
 // outcome is what has come of an operation on data.
 type outcome struct {
-	errno  int32
-	isHole bool
-	data   []uint64 // What a read has brought.
-	check  look.Check
-	stored []byte // The checksum that was looked up.
+	errno   int32
+	isHole  bool
+	data    []uint64 // What a read has brought.
+	check   look.Check
+	opinion checksum.Opinion
+	stored  []byte // The checksum that was looked up.
 }
 
 // startDisk does one operation on data for the core.
@@ -170,7 +172,7 @@ func (v *Volume) tell(io *replication.DiskIO, o outcome) {
 		if io.Op != replication.OpRead {
 			v.noteFailedWrite()
 		}
-		isDigest := io.Sum != "" && io.Sum != look.Algorithm
+		isDigest := io.Sum != "" && io.Sum != look.Algorithm && io.Sum != look.Opinion
 		v.digestFailed = v.digestFailed || isDigest
 		n.w.findsEqualBlocks = n.w.findsEqualBlocks || isDigest
 		if io.Op == replication.OpFlush {
@@ -183,7 +185,7 @@ func (v *Volume) tell(io *replication.DiskIO, o outcome) {
 		} else if o.errno == 0 {
 			copy(n.memory(io.Buf, len(o.data)), o.data)
 		}
-		inspect(io, o.data, &ev)
+		inspect(io, o.data, o.opinion, &ev)
 		n.raiseFalseAlarm(io, &ev)
 	}
 	n.step(&ev)

@@ -121,6 +121,7 @@ func (v *Volume) letSumsGo() {
 
 var kindsOfReads = map[look.Reading]checksum.Kind{
 	look.Checked: checksum.Read, look.Examining: checksum.Examine, look.Learning: checksum.Learn, look.Forgetting: checksum.Forget,
+	look.Vouching: checksum.Vouch,
 }
 
 // start gives an operation of the core to the Guard.
@@ -161,6 +162,10 @@ func (s *storedSums) Issue(x *checksum.IO) {
 		s.startOwn(x)
 	case x.Kind == checksum.Read:
 		s.read(x)
+	case x.IsReplacement():
+		s.replace(x)
+	case x.IsOwn:
+		s.v.n.w.after(0, func() { s.done(x, checksum.ErrnoNoHole) })
 	default:
 		r := s.request(x.ID)
 		s.v.perform(r.io, func(o outcome) {
@@ -235,8 +240,10 @@ func (s *storedSums) done(x *checksum.IO, errno int32) {
 	if errno != 0 && (x.FUA || x.Kind == checksum.Flush || x.Off >= s.area.Start) {
 		s.excuseAll()
 	}
-	s.guard.Done(x, errno)
-	s.planTick()
+	if s.v.sums == s { // The Guard's own reads may outlast a detach.
+		s.guard.Done(x, errno)
+		s.planTick()
+	}
 }
 
 // Finish implements checksum.Host.
@@ -258,8 +265,8 @@ func (s *storedSums) Finish(id uint64, result checksum.Result) {
 			o.check = look.Lacks
 		}
 		fallthrough
-	case checksum.Read:
-		o.data = valuesOf(r.Mem)
+	case checksum.Read, checksum.Vouch:
+		o.data, o.opinion = valuesOf(r.Mem), result.Opinion
 	}
 	s.judge(r, result, o.data)
 	s.v.inflight--

@@ -109,7 +109,7 @@ func (s *storedSums) noteRead(x *checksum.IO, o outcome) {
 			})
 		}
 	}
-	isSecond := &x.Mem[0] == &s.scratch[2*unit.BlockSize]
+	isSecond := &x.Mem[0] == &s.scratch[unit.BlockSize]
 	if isSecond {
 		s.mayFail = s.mayFail[:0]
 	}

@@ -22,7 +22,7 @@ var rules = []rule{
 	{dir: "internal/release", pure: true},
 	{dir: "replication/look", allow: []string{"replication/unit"}, pure: true},
 	{dir: "replication/engine/grains", pure: true},
-	{dir: "replication/checksum", allow: []string{"github.com/zeebo/xxh3"}, pure: true},
+	{dir: "replication/checksum", allow: []string{"github.com/zeebo/xxh3", "replication/look"}, pure: true},
 	{dir: "internal/atomicfile", allow: []string{"github.com/google/renameio/v2"}},
 	{dir: "internal/textfile", allow: []string{"golang.org/x/text/..."}},
 	{dir: "internal/health/logbook", allow: []string{zerolog}},

@@ -209,9 +209,6 @@ func (l *life) learnAll() {
 			failf("without faults the blocks from %d on are not learnt: %+v", r.block, result)
 		}
 	}
-	for _, region := range l.usedRegions() {
-		l.ask(checksum.Request{Kind: checksum.Learnt, Off: region * checksum.RegionBytes})
-	}
 	l.pause()
 	l.disk.dropCache()
 	l.audit(nil)

@@ -256,7 +256,7 @@ func (l *life) idle() {
 var kindNames = map[checksum.Kind]string{
 	checksum.Read: "read", checksum.Examine: "examine", checksum.Learn: "learn", checksum.FindHole: "find hole", checksum.Write: "write",
 	checksum.Discard: "discard", checksum.WriteZeroes: "write zeroes", checksum.Clear: "clear", checksum.Flush: "flush",
-	checksum.Lookup: "look up", checksum.Forget: "forget", checksum.Survey: "survey", checksum.Learnt: "learnt", checksum.Probe: "probe",
+	checksum.Lookup: "look up", checksum.Forget: "forget", checksum.Survey: "survey", checksum.Relearn: "relearn", checksum.Probe: "probe",
 }
 
 func (l *life) tracef(format string, args ...any) {

@@ -1,0 +1,212 @@
+package replication
+
+import (
+	"errors"
+	"math/bits"
+	"slices"
+
+	"github.com/urbd/urbd/replication/internal/interval"
+	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/internal/session"
+	"github.com/urbd/urbd/replication/internal/store"
+	"github.com/urbd/urbd/replication/look"
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/unit"
+	"github.com/urbd/urbd/transport/wire"
+)
+
+// This file lets the checksums of our disk ask a peer about blocks in doubt. The shell compares the copies, and draws the
+// conclusions (package checksum). The core says whose copies count, and carries the question as a P_LOOK.
+//
+// A question holds no range. So each node looks for a write under way when it sends or takes the answer, and the copy
+// counts only if neither finds one.
+
+const (
+	// questionPatience is for how long a read waits for one answer. A peer is not asked again until its late answer has come.
+	questionPatience = 2e9
+	// idOfQuestions is set in the block id of a question, beside idOfLooks.
+	idOfQuestions = 1 << 61
+)
+
+// question is one that the peer has not answered.
+type question struct {
+	look.Question
+	p       *PeerDevice
+	session *session.Session
+	store   *store.Store
+	serial  uint32
+	until   int64
+	isEnded bool // The shell has its Answer.
+}
+
+// Prospect says who can be asked next about blocks in doubt. Disks in sync come first.
+func (c *Core) Prospect(vol uint16, doubt look.Doubt) (next look.Prospect) {
+	d := c.device(vol)
+	if d == nil || d.disk != state.UpToDate {
+		return next
+	}
+	next.Final = doubt.Blocks
+	for _, p := range d.peerDevices() {
+		if p == nil || p.client() {
+			continue
+		}
+		next.Final = d.blocksWhere(doubt.First, next.Final, func(bit unit.Bit) bool { return p.isOwed(bit) && !p.mayBeAlike(bit) })
+		if nodes.Set(doubt.Asked)&p.conn.node() != 0 || !p.takesQuestions() {
+			continue
+		}
+		if counts := p.copiesInSync(doubt); counts != 0 && (next.Counts == 0 || next.IsTarget) {
+			next.Node, next.Counts, next.IsTarget = p.conn.peer, counts, false
+		} else if counts := p.copiesOfTarget(doubt); counts != 0 && next.Counts == 0 {
+			next.Node, next.Counts, next.IsTarget = p.conn.peer, counts, true
+		}
+	}
+	next.Final |= doubt.Blocks &^ d.blocksWhere(doubt.First, doubt.Blocks, func(unit.Bit) bool { return true })
+	return next
+}
+
+// blocksWhere returns those blocks of a mask that lie wholly within the volume, and meet a condition.
+func (d *Device) blocksWhere(first, mask uint64, meets func(unit.Bit) bool) (those uint64) {
+	for ; mask != 0; mask &= mask - 1 {
+		if bit := unit.Bit(first) + unit.Bit(bits.TrailingZeros64(mask)); (bit+1).Sector() <= d.size && meets(bit) {
+			those |= mask & -mask
+		}
+	}
+	return those
+}
+
+func (p *PeerDevice) isOwed(bit unit.Bit) bool { return p.slot >= 0 && p.marks().Has(bit) }
+
+func (p *PeerDevice) takesQuestions() bool {
+	isLate := func(q *question) bool { return q.p == p && q.isEnded }
+	return p.conn.usable() && p.conn.answersQuestions() && !p.knowsRemoval && !slices.ContainsFunc(p.dev.c.questions, isLate)
+}
+
+// copiesInSync returns the blocks of a doubt that the peer's disk has to have just as ours does.
+func (p *PeerDevice) copiesInSync(doubt look.Doubt) uint64 {
+	if !p.isInSync() || !p.isGoodCopy() {
+		return 0
+	}
+	return p.dev.blocksWhere(doubt.First, doubt.Blocks, func(bit unit.Bit) bool { return !p.isOwed(bit) })
+}
+
+// copiesOfTarget returns the blocks of a doubt of which the target of our resync has a copy that may take the place of ours.
+// Every third disk has to get that copy too, unless it has been asked and had no better one.
+func (p *PeerDevice) copiesOfTarget(doubt look.Doubt) uint64 {
+	d := p.dev
+	if p.likeness != wasAlike || !p.repl.IsSource() || d.disk != state.UpToDate {
+		return 0
+	}
+	return d.blocksWhere(doubt.First, doubt.Blocks, func(bit unit.Bit) bool {
+		wouldKeepOurs := func(q *PeerDevice) bool {
+			return q != nil && !q.client() && !q.isOwed(bit) && nodes.Set(doubt.Asked)&q.conn.node() == 0
+		}
+		return p.mayBeAlike(bit) && (!p.isOwed(bit) || !slices.ContainsFunc(d.peerDevices(), wouldKeepOurs))
+	})
+}
+
+// isBeingWritten reports whether a write to the range may be on its way to one of the disks.
+func (d *Device) isBeingWritten(s look.Span) bool {
+	return d.active.Overlaps(s.From, s.End, interval.Write|interval.PeerWrite) || d.contested(s.From, s.End, nil)
+}
+
+func (q *question) span() look.Span {
+	first := unit.Bit(q.First)
+	return look.Span{From: (first + unit.Bit(bits.TrailingZeros64(q.Counts))).Sector(), End: (first + unit.Bit(bits.Len64(q.Counts))).Sector()}
+}
+
+// stillCounts reports whether the peer's copies count as they did for the Prospect.
+func (q *question) stillCounts() bool {
+	p, doubt := q.p, look.Doubt{First: q.First, Blocks: q.Counts, Asked: ^uint32(0)}
+	switch {
+	case q.session.HasEnded() || !p.conn.usable() || p.dev.store != q.store || p.dev.disk != state.UpToDate:
+		return false
+	case q.IsTarget:
+		return p.copiesOfTarget(doubt) == q.Counts
+	}
+	return p.copiesInSync(doubt) == q.Counts
+}
+
+func (c *Core) onQuestion(ev *Event) {
+	d, n := c.device(ev.Vol), c.connOf(ev.Question.Node)
+	q := &question{Question: *ev.Question, until: c.now + questionPatience}
+	if d != nil && n != nil && n.usable() {
+		q.p, q.session, q.store = d.peers[n.idx], n.session, d.store
+	}
+	if q.p == nil || !q.stillCounts() {
+		c.out.Answers = append(c.out.Answers, Answer{ev.Vol, look.Answer{ID: q.ID}})
+		return
+	}
+	c.looks.serial = (c.looks.serial + 1) & genMask
+	q.serial, c.questions = c.looks.serial, append(c.questions, q)
+	flags, s := lookFlags(look.AskOpinion), q.span()
+	if q.WantsData {
+		flags = lookFlags(look.AskData)
+	}
+	if q.IsTarget {
+		flags |= lookOfSource
+	}
+	k := &q.p.sendOn(wire.Data, wire.PLook).Packet
+	k.Sector, k.Size, k.BlockID, k.Flags = s.From, uint32((s.End - s.From).Bytes()), idOfLooks|idOfQuestions|uint64(q.serial), uint32(flags)
+}
+
+// mayAnswerQuestion reports whether our copy counts for a peer's question, as far as we can tell.
+func (r *peerReq) mayAnswerQuestion() bool {
+	p, d := r.p, r.p.dev
+	switch {
+	case d.disk < state.Inconsistent || d.isBeingWritten(look.Span(r.span())):
+		return false
+	case r.flags&lookOfSource != 0:
+		return r.isUnchangedSinceParting()
+	}
+	return d.disk == state.UpToDate && (p.slot < 0 || p.marks().Count(unit.Outward(r.sector, r.sectors())) == 0)
+}
+
+// onAnswer takes the P_LOOK_REPLY or the P_DATA_REPLY to a question.
+func (c *Core) onAnswer(p *PeerDevice, ev *Event) error {
+	k := ev.Packet
+	at := slices.IndexFunc(c.questions, func(q *question) bool { return q.p == p && q.serial == uint32(k.BlockID) })
+	if at < 0 {
+		return nil
+	}
+	q, hasData := c.questions[at], k.Code == wire.PDataReply
+	if s := q.span(); k.Sector != s.From || hasData && (!q.WantsData || uint64(k.DataLen) != (s.End-s.From).Bytes()) {
+		return errors.New("it does not fit the question that it answers")
+	}
+	c.questions = slices.Delete(c.questions, at, at+1)
+	answer := look.Answer{ID: q.ID}
+	switch {
+	case q.isEnded:
+		return nil
+	case !q.stillCounts() || p.dev.isBeingWritten(q.span()):
+	case hasData:
+		answer.Buf = uint32(ev.Buf)
+		c.out.Free, ev.Buf = append(c.out.Free, ev.Buf), 0
+	case k.Flags&(lookUnreadable|lookRefused) == 0:
+		answer.Opinion = slices.Clone(k.Digest)
+	}
+	q.end(answer)
+	return nil
+}
+
+// end gives the shell the answer. The wait for it says nothing against our disk.
+func (q *question) end(answer look.Answer) {
+	d := q.p.dev
+	q.isEnded = true
+	d.c.out.Answers = append(d.c.out.Answers, Answer{d.vol, answer})
+	d.c.onDiskProgress(&Event{Vol: d.vol})
+}
+
+// expireQuestions runs in Ready.
+func (c *Core) expireQuestions() {
+	c.questions = slices.DeleteFunc(c.questions, func(q *question) bool {
+		isGone := q.session.HasEnded() || q.p.dev.removing || q.p.knowsRemoval
+		switch {
+		case q.isEnded:
+		case isGone || c.now >= q.until || !q.stillCounts():
+			q.end(look.Answer{ID: q.ID})
+		default:
+			c.wake(q.until)
+		}
+		return isGone
+	})
+}

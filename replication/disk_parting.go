@@ -1,0 +1,96 @@
+package replication
+
+import (
+	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/internal/parting"
+	"github.com/urbd/urbd/replication/md"
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/unit"
+	"github.com/urbd/urbd/replication/uuid"
+)
+
+// This file finds out whether the target of our resync has a copy of a block that is as right as ours. The package parting
+// says why it may. Both nodes have to agree: the source that the two disks were alike when they parted, and each that its own
+// block is unchanged since.
+
+// likeness is what we have made of a peer's disk when we first saw it.
+type likeness uint8
+
+const (
+	notCompared likeness = iota
+	wasAlike             // It had every answered write that our disk had at its parting.
+	wasUnlike
+)
+
+// partAtAttach begins the parting of a disk that has just been attached.
+func (d *Device) partAtAttach() {
+	if d.parting.End(); d.store.Flags()&md.Consistent != 0 {
+		d.part(^d.c.self())
+	}
+}
+
+func (d *Device) part(from nodes.Set) {
+	d.parting.Begin(from, parting.Moment{Generation: plainGen(d.lineage.Current()), HasCache: d.cacheKept, IsInUse: d.c.inUse()})
+}
+
+// followParting follows a change of the states of our disk and the peer's.
+func (p *PeerDevice) followParting(m *peerDeviceChange) {
+	d := p.dev
+	wasInSync := m.was.Repl == state.Established && m.was.Disk == state.UpToDate && m.wasDisk == state.UpToDate
+	switch {
+	case m.disk <= state.Failed && m.disk != state.Attaching, m.wasDisk == state.Inconsistent && m.disk > state.Inconsistent:
+		d.parting.End()
+	case wasInSync && m.is.Repl < state.Established && m.disk > state.Inconsistent && !d.c.inUse():
+		d.part(p.conn.node())
+	}
+	switch {
+	case m.is.Repl < state.Established || !m.is.Disk.HasData() || m.disk <= state.Negotiating:
+		p.likeness = notCompared
+	case p.likeness == notCompared:
+		p.likeness = p.compareAtParting()
+	}
+}
+
+// compareAtParting judges a disk that has just come into reach. A disk that may have lost its cache lacks writes which were not
+// flushed. That is harmless only if their applications have died: with our cache too, or with the peer's.
+func (p *PeerDevice) compareAtParting() likeness {
+	ours := p.dev.parting.Moment
+	said, isHeard := p.dev.lineage.Heard(int(p.conn.peer))
+	lacksWrites := p.cacheInDoubt && (ours.IsInUse || ours.HasCache && said.Flags&uuid.FlagCrashedPrimary == 0)
+	if isHeard && p.dev.parting.IsKnown() && plainGen(said.Current) == ours.Generation && said.Flags&uuid.FlagInconsistent == 0 && !lacksWrites {
+		return wasAlike
+	}
+	return wasUnlike
+}
+
+// mayBeAlike reports whether the peer's copy of a block may be as right as ours, although the disks are not in sync.
+func (p *PeerDevice) mayBeAlike(bit unit.Bit) bool {
+	return p.likeness != wasUnlike && p.conn.net.Protocol == ProtocolC && !p.dev.c.cfg.LocalFlush && p.dev.parting.IsUnchanged(p.conn.node(), bit)
+}
+
+// isUnchangedSinceParting is the target's part of that, for the range of a request.
+func (r *peerReq) isUnchangedSinceParting() bool {
+	p := r.p
+	first, end := unit.Outward(r.sector, r.sectors())
+	for first < end && p.dev.parting.IsUnchanged(p.conn.node(), first) {
+		first++
+	}
+	return first == end && !p.dev.c.cfg.LocalFlush
+}
+
+// noteWritesSinceParting runs in Ready, and sees every write that our disk is about to get.
+func (d *Device) noteWritesSinceParting() {
+	for i := range d.c.out.Disk {
+		if io := &d.c.out.Disk[i]; io.Vol == d.vol && io.Op != OpRead && io.Op != OpFlush {
+			d.parting.Join(^d.configuredDisks())
+			d.parting.Change(unit.Outward(io.Sector, unit.SectorsOf(uint64(io.Bytes))))
+		}
+	}
+}
+
+// onServedInDoubt keeps a block from changing after somebody has seen it.
+func (c *Core) onServedInDoubt(ev *Event) {
+	if d := c.device(ev.Vol); d != nil {
+		d.parting.Change(unit.Outward(ev.Sector, unit.SectorsOf(uint64(ev.Bytes))))
+	}
+}

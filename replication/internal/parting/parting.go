@@ -1,0 +1,89 @@
+// Package parting remembers, for one attached disk, the moment at which it was parted from other disks, and which of its
+// blocks are still as they were then.
+//
+// Under protocol C two whole disks of one generation both have every write that was answered. They differ only by writes
+// that were never answered or never flushed, so either copy of a block is right. That stays true for a block until it is
+// written again, or until an application has seen one of the copies. A resync may then go against its direction for that
+// block, if the source's copy is rotten or unreadable. These invariants hold:
+//
+//  1. A parting is known only of a disk that was whole at that moment.
+//  2. A block that was changed or shown since then never counts as unchanged again. In doubt the parting ends.
+//
+// A Parting lives from an attach or the loss of a peer until the disks are in sync again. The package is pure.
+package parting
+
+import (
+	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/unit"
+)
+
+const (
+	extentBits = unit.Bit(unit.SectorsPerExtent / unit.SectorsPerBit)
+	// mostExtents is in how many extents the changed blocks are remembered. They take 2 MiB.
+	mostExtents = 16384
+)
+
+// Moment is what a disk was when it was parted from others.
+type Moment struct {
+	Generation uint64
+	HasCache   bool // It was known to have lost no volatile cache.
+	IsInUse    bool // Applications that have written to it live on.
+}
+
+// Parting is the last parting of a disk. The zero value knows of none.
+type Parting struct {
+	Moment
+	apart   nodes.Set
+	changed map[unit.Bit]*[extentBits / 64]uint64
+}
+
+// Begin notes that the disk is parted from some nodes now. An earlier parting in the same generation stays.
+func (p *Parting) Begin(from nodes.Set, m Moment) {
+	if !p.IsKnown() || p.Generation != m.Generation {
+		*p = Parting{Moment: m}
+	}
+	p.apart |= from
+	p.HasCache, p.IsInUse = p.HasCache || m.HasCache, p.IsInUse || m.IsInUse
+}
+
+// End forgets the parting.
+func (p *Parting) End() { *p = Parting{} }
+
+// Join notes that some nodes are in sync with the disk again, or have no disk.
+func (p *Parting) Join(those nodes.Set) {
+	if p.apart &^= those; p.apart == 0 {
+		p.End()
+	}
+}
+
+// IsKnown reports whether there is a parting.
+func (p *Parting) IsKnown() bool { return p.apart != 0 }
+
+// Change notes that some blocks are written, or are shown although nobody vouches for them.
+func (p *Parting) Change(first, end unit.Bit) {
+	for bit := first; bit < end && p.IsKnown(); {
+		extent := bit / extentBits
+		w := p.changed[extent]
+		if w == nil && len(p.changed) == mostExtents {
+			p.End()
+			return
+		}
+		if w == nil {
+			if w = new([extentBits / 64]uint64); p.changed == nil {
+				p.changed = map[unit.Bit]*[extentBits / 64]uint64{}
+			}
+			p.changed[extent] = w
+		}
+		for limit := min(end, (extent+1)*extentBits); bit < limit; {
+			n := min(limit-bit, 64-bit%64)
+			w[bit%extentBits/64] |= (uint64(1)<<n - 1) << (bit % 64)
+			bit += n
+		}
+	}
+}
+
+// IsUnchanged reports whether a block is as it was when the disk was parted from a node.
+func (p *Parting) IsUnchanged(node nodes.Set, bit unit.Bit) bool {
+	w := p.changed[bit/extentBits]
+	return p.apart&node != 0 && (w == nil || w[bit%extentBits/64]&(1<<(bit%64)) == 0)
+}
