@@ -251,3 +251,17 @@ func TestNoDeviceCode(t *testing.T) {
 		}
 	}
 }
+
+// mkfs.xfs and LUKS take their sector from the physical block, and a checksum covers 4 KiB.
+func TestPhysicalBlock(t *testing.T) {
+	for lower, want := range map[uint32]uint32{0: 4096, 512: 4096, 4096: 4096, 16384: 16384} {
+		l := deviceLimits(&control.DeviceConf{}, &replication.QueueLimits{LogicalBlock: 512, PhysicalBlock: lower})
+		if l.PhysicalBlock != want || l.LogicalBlock != 512 {
+			t.Errorf("above physical blocks of %d bytes the device has %+v", lower, l)
+		}
+	}
+	of05, fresh := shape{Size: 8, LogicalBlock: 512, PhysicalBlock: 512}, shape{Size: 8, LogicalBlock: 512, PhysicalBlock: 4096}
+	if !of05.suits(fresh) {
+		t.Error("an upgrade would replace a device")
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/checksum"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/ublk"
 )
@@ -19,6 +20,10 @@ type shape struct {
 	MaxDiscard                         uint64
 }
 
+// leastPhysicalBlock is what one checksum covers. mkfs.xfs and LUKS take their sector from the physical block, and then
+// write only whole blocks. Peers are still told the block of the lower disk.
+const leastPhysicalBlock = checksum.BlockBytes
+
 // deviceLimits returns the limits of a volume's block device. q combines those of the backing device with
 // those of the peers that have been connected.
 //
@@ -28,7 +33,7 @@ type shape struct {
 // volume is in use. A flush costs nothing on a disk without a cache.
 func deviceLimits(c *control.DeviceConf, q *replication.QueueLimits) ublk.Limits {
 	l := ublk.Limits{
-		LogicalBlock: max(q.LogicalBlock, c.BlockSize, 512), PhysicalBlock: max(q.PhysicalBlock, 512),
+		LogicalBlock: max(q.LogicalBlock, c.BlockSize, 512), PhysicalBlock: max(q.PhysicalBlock, leastPhysicalBlock),
 		IOMin: q.IOMin, IOOpt: q.IOOpt, MaxIO: q.MaxBIO,
 		MaxWriteZeroes: uint64(q.MaxZeroes), VolatileCache: true,
 	}
@@ -48,9 +53,10 @@ func (r *resource) shapeFor(v *volume, st *replication.DeviceStatus) shape {
 }
 
 // suits reports whether an existing device of shape s can be kept, given that a new device would get the shape want. A
-// device is not replaced merely because its limits on the size of requests are lower than necessary.
+// device is not replaced merely because its limits on the size of requests are lower than necessary, or because it
+// was made before leastPhysicalBlock applied.
 func (s shape) suits(want shape) bool {
-	return s.Size == want.Size && s.LogicalBlock == want.LogicalBlock && s.PhysicalBlock >= want.PhysicalBlock &&
+	return s.Size == want.Size && s.LogicalBlock == want.LogicalBlock && max(s.PhysicalBlock, leastPhysicalBlock) >= want.PhysicalBlock &&
 		s.MaxIO <= want.MaxIO && s.MaxDiscard <= want.MaxDiscard && (s.MaxDiscard == 0) == (want.MaxDiscard == 0)
 }
 

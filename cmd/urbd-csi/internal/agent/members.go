@@ -99,7 +99,7 @@ func (a *Agent) makeFileSystem(ctx context.Context, v *volume.Volume) error {
 		return err
 	}
 	if v.FS == "xfs" { // Discards would only take the disks' blocks away.
-		return program.Run(ctx, "mkfs.xfs", "-q", "-f", "-K", device)
+		return program.Run(ctx, "mkfs.xfs", "-q", "-f", "-K", "-ssize=4096", device)
 	}
 	return program.Run(ctx, "mkfs.ext4", "-q", "-F", "-b4096", "-m0", "-Enodiscard", device)
 }
