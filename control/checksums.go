@@ -20,9 +20,9 @@ func (q *request) checksums() Result {
 	}
 	backend, ok := q.backend.(checksummer)
 	switch {
-	case !ok || p.Change > genl.ChecksumsRemove:
+	case !ok || p.Change > genl.ChecksumsOffer:
 		return Fail(genl.ErrInvalidRequest, "this daemon cannot do that with checksums")
-	case q.dev.Disk == nil:
+	case q.dev.Disk == nil && p.Change != genl.ChecksumsOffer:
 		return Code(genl.ErrNoDisk)
 	}
 	return backend.ChangeChecksums(q.ctx, q.dev.Minor, p.Change)

@@ -3,7 +3,6 @@ package replication
 import (
 	"fmt"
 
-	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/transport/wire"
@@ -46,7 +45,7 @@ func (d *Device) changeSeal(cmd *Command) {
 
 // keepsRoomForSums reports whether the volume could be larger if the shell gave up the checksums of our disk.
 func (d *Device) keepsRoomForSums() bool {
-	return d.c.cfg.AskSize && d.attached() && d.pinned == 0 && d.store.Seal() != md.NoSeal && d.maxSize < d.store.Layout().MaxData
+	return d.c.cfg.AskSize && d.attached() && d.pinned == 0 && d.store.Seal().WantsSums() && d.maxSize < d.store.Layout().MaxData
 }
 
 // promisesRoomOfSums reports whether we offer the peer the room of our checksums too. A peer that does not know of

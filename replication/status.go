@@ -360,7 +360,7 @@ func (s *PeerDeviceStatus) showProgress(r transfer.Progress, left uint64) {
 // VolumeFacts are what explains the state of a volume, beyond its Status.
 type VolumeFacts struct {
 	Vol         int
-	WantsSums   bool        // The disk has checksums, or gets them when it has the room.
+	WantsSums   bool        // No administrator has declined checksums for the disk.
 	Room        unit.Sector // How large the volume could be on our disk; 0 without a disk.
 	Slots       int         // The bitmap slots of the meta data, one for each peer with a disk.
 	FreeSlots   int
@@ -418,7 +418,7 @@ func (c *Core) Facts(now int64) []VolumeFacts {
 		}
 		if d.store.IsOpen() {
 			f.Room, f.Slots = d.maxSize, d.store.Slots()
-			f.WantsSums = d.store.Seal() != md.NoSeal
+			f.WantsSums = d.store.Seal() != md.SealDeclined
 			f.Ancestors = d.ancestors()
 			for slot := range f.Slots {
 				if !d.store.IsSlotTaken(slot) {

@@ -178,7 +178,7 @@ func (c *call) command(name string) (*command, error) {
 
 // onlyForCreateMD are options that all other commands would ignore.
 var onlyForCreateMD = []string{"effective-size", "diskful-peers", "bitmap-block-size", "initial-current-uuid",
-	"consistent", "uptodate", "peers-outdated", "rotate-uuids", "checksums"}
+	"consistent", "uptodate", "peers-outdated", "rotate-uuids", "checksums", "no-checksums"}
 
 // checkSurplus refuses the arguments and options that cmd would ignore.
 func (c *call) checkSurplus(cmd *command) error {

@@ -60,7 +60,7 @@ func (c *call) createMD() error {
 	if err := c.wipeOverlapped(l); err != nil {
 		return err
 	}
-	return c.create(sb)
+	return c.create(sb, old)
 }
 
 // fresh returns the superblock that the command line asks for.
@@ -247,14 +247,15 @@ func (c *call) convert(old *mdfile.File) (err error) {
 	return c.finish(old, old.StoreConverted())
 }
 
-func (c *call) create(sb md.Superblock) error {
+// create writes fresh meta data in the place of old, which may be nil.
+func (c *call) create(sb md.Superblock, old *mdfile.File) error {
 	fmt.Fprintln(c.stdout, "initializing activity log")
 	place := c.place()
 	progress := &progress{Device: place.Device, total: md.BitmapBytes(unit.SectorsOf(c.dev.size), sb.BytesPerBit, sb.MaxPeers), line: terminal.NewLine(c.stderr)}
 	if progress.total >= largeBitmap {
 		place.Device = progress
 	}
-	f, err := c.createWithSumsIfAsked(place, sb)
+	f, err := c.createWithSumsIfDue(place, sb, old)
 	progress.line.Set("")
 	if err == nil {
 		fmt.Fprintf(c.stderr, "initializing bitmap (%s) to all zero\n", ppsize(f.FreshBitmap()>>10))

@@ -52,6 +52,7 @@ type env struct {
 	stdout, stderr io.Writer
 	tty            bool // stdin is a terminal: questions are asked
 	argv           []string
+	isForDRBDAdm   bool     // The caller is urbdadm under the name drbdadm.
 	runDir         string   // of the daemon
 	varLib         []string // where sizes of devices are noted; ours first, then DRBD's
 	now            func() time.Time
@@ -73,7 +74,8 @@ func main() {
 }
 
 func newEnv(argv []string) *env {
-	return &env{argv: argv, runDir: folders.Run, varLib: []string{folders.VarLib, folders.DRBDVarLib}, now: time.Now}
+	return &env{argv: argv, runDir: folders.Run, varLib: []string{folders.VarLib, folders.DRBDVarLib}, now: time.Now,
+		isForDRBDAdm: os.Getenv("URBD_FOR_DRBDADM") != ""}
 }
 
 // main runs the command line and returns the exit code.

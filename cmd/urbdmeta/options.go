@@ -30,6 +30,7 @@ type options struct {
 	peersOutdated bool
 	rotateUUIDs   bool
 	checksums     bool
+	noChecksums   bool
 
 	given map[string]bool
 }
@@ -82,7 +83,8 @@ var optionTable = []option{
 	flagOption("uptodate", 0, "Have create-md mark the data as UpToDate.", func(o *options) *bool { return &o.upToDate }),
 	flagOption("peers-outdated", 0, "Have create-md mark the data of all peers as Outdated.", func(o *options) *bool { return &o.peersOutdated }),
 	flagOption("rotate-uuids", 0, "Have create-md begin a further generation, so that this disk is newer than those with the initial one.", func(o *options) *bool { return &o.rotateUUIDs }),
-	flagOption("checksums", 0, "Have create-md give the disk a checksum for each block. That takes 0.1 % of its room.", func(o *options) *bool { return &o.checksums }),
+	flagOption("checksums", 0, "Have create-md give the disk a checksum for each block, also if data of an unknown size may need that 0.1 % of its room.", func(o *options) *bool { return &o.checksums }),
+	flagOption("no-checksums", 0, "Have create-md give the disk no checksums, also when it grows. By default it gets them if its data leave the room.", func(o *options) *bool { return &o.noChecksums }),
 	{"output-format", 'o', "FORMAT", "Have dump-superblock print as auto, hex, binary or json.", func(o *options, v string) error { o.format = v; return nil }},
 	{"var-lib-drbd", 0, "DIR", "Note the sizes of devices in this folder, instead of /var/lib/urbd and /var/lib/drbd.", func(o *options, v string) error { o.varLib = v; return nil }},
 	flagOption("help", 'h', "Print this help.", func(o *options) *bool { return &o.help }),

@@ -12,19 +12,65 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// checkSumsPossible refuses --checksums for meta data that cannot have any.
-func (c *call) checkSumsPossible() error {
-	if isInternal := c.placement == md.Internal || c.placement == md.FlexInternal; !c.opt.checksums || isInternal && c.version == md.V09 {
-		return nil
-	}
-	return fail(exitBadInput, refusal.Because("only a disk with internal meta data of the format v09 can have checksums").
-		Then("Leave --checksums out, or write 'meta-disk internal;' in the configuration."))
+// This file decides whether create-md gives a disk checksums.
+
+func (c *call) canHaveSums() bool {
+	return (c.placement == md.Internal || c.placement == md.FlexInternal) && c.version == md.V09
 }
 
-// createWithSumsIfAsked writes fresh meta data. Data that the disk seems to hold keep all their room, so it may have to go
-// without checksums.
-func (c *call) createWithSumsIfAsked(place mdfile.Place, sb md.Superblock) (*mdfile.File, error) {
-	if !c.opt.checksums {
+// checkSumsPossible refuses --checksums where it cannot be obeyed.
+func (c *call) checkSumsPossible() error {
+	switch {
+	case c.opt.checksums && c.opt.noChecksums:
+		return fail(exitBadInput, refusal.Because("--checksums does not go with --no-checksums").Then("Leave one of them out."))
+	case c.opt.checksums && !c.canHaveSums():
+		return fail(exitBadInput, refusal.Because("only a disk with internal meta data of the format v09 can have checksums").
+			Then("Leave --checksums out, or write 'meta-disk internal;' in the configuration."))
+	}
+	return nil
+}
+
+// formerUse is what a disk tells of the volume that it has had.
+type formerUse struct {
+	size        unit.Sector // It is 0 if that is not known.
+	limit       unit.Sector // Without a size: checksums began here, so no data lie beyond. It may be 0.
+	wantedSums  bool
+	hasDeclined bool
+}
+
+// formerUseOf asks the old meta data. If old is nil, a label of checksums may have outlasted them.
+func formerUseOf(old *mdfile.File, place mdfile.Place, fresh md.Superblock) (formerUse, error) {
+	if old == nil {
+		l, err := fresh.CheckPlace(place.Placement, place.Capacity)
+		if err != nil {
+			return formerUse{}, err
+		}
+		old = &mdfile.File{Place: place, Super: fresh, Layout: l}
+	}
+	size := old.Super.EffectiveSize
+	was := formerUse{size: size, wantedSums: old.WantsSums(size), hasDeclined: size != 0 && old.Super.Seal == md.SealDeclined}
+	if area, ok := mdfile.SumsArea(md.V09, old.Layout, mdfile.Needs{}); ok && size == 0 && was.wantedSums && old.Super.Seal != md.SealWanted {
+		was.limit = unit.SectorsOf(area.Start)
+	}
+	return was, nil
+}
+
+// createWithSumsIfDue writes fresh meta data in the place of old, which may be nil. Data that the disk seems to hold keep
+// all their room, so it may have to go without checksums. The stored checksums never stay, because create-md is also the
+// way on after a disk was written directly.
+func (c *call) createWithSumsIfDue(place mdfile.Place, sb md.Superblock, old *mdfile.File) (*mdfile.File, error) {
+	if !c.canHaveSums() {
+		return mdfile.Create(place, sb)
+	}
+	was, err := formerUseOf(old, place, sb)
+	switch {
+	case err != nil:
+		return nil, err
+	case c.opt.checksums:
+	case c.opt.noChecksums, was.hasDeclined:
+		sb.Seal = md.SealDeclined
+		return mdfile.Create(place, sb)
+	case !was.wantedSums && (c.underDRBDName() || c.isForDRBDAdm):
 		return mdfile.Create(place, sb)
 	}
 	found, hasData, err := signature.Read(c.dev, c.dev.size)
@@ -32,13 +78,19 @@ func (c *call) createWithSumsIfAsked(place mdfile.Place, sb md.Superblock) (*mdf
 		return nil, err
 	}
 	var needs uint64
-	if hasData && found.Known {
-		needs = cmp.Or(found.Bytes, c.dev.size)
+	switch {
+	case found.Bytes != 0:
+		needs = found.Bytes
+	case found.Known, hasData && !c.opt.checksums:
+		needs = cmp.Or(was.size.Bytes(), was.limit.Bytes(), c.dev.size)
 	}
-	isBlank := !hasData && sb.Flags&md.Consistent == 0
+	if !c.opt.checksums {
+		needs = max(needs, was.size.Bytes())
+	}
+	isBlank := !hasData && was.size == 0 && sb.Flags&md.Consistent == 0
 	f, err := mdfile.CreateWithSums(place, sb, unit.SectorsOf(needs), isBlank, rand.Uint64())
-	if err == nil && !f.Super.Seal.IsDrawn() {
-		fmt.Fprintf(c.stderr, "%s has no room for checksums beside its data. It gets them when it has grown.\n", c.device)
+	if err == nil && f.Super.Seal == md.SealWanted {
+		fmt.Fprintf(c.stderr, "%s may have data in the room that checksums need. It gets them when it has grown, or when its volume turns out to be smaller.\n", c.device)
 	}
 	return f, err
 }

@@ -37,7 +37,9 @@ func testEnv(t testing.TB, stdin string, out, errs io.Writer, args []string) *en
 		argv:   append([]string{"urbdmeta"}, args...),
 		runDir: t.TempDir(),
 		varLib: []string{t.TempDir()},
-		now:    func() time.Time { return time.Unix(0, 0) },
+
+		isForDRBDAdm: true, // The tests compare the disks with those of drbdmeta.
+		now:          func() time.Time { return time.Unix(0, 0) },
 	}
 }
 

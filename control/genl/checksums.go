@@ -15,4 +15,8 @@ const (
 	ChecksumsAdd
 	ChecksumsForget
 	ChecksumsRemove
+
+	// ChecksumsOffer has a disk get checksums as soon as it has the room, unless they were declined. It also holds for the
+	// volume's next disks. urbdadm sends it, and the tools for DRBD do not, because their callers count on DRBD's sizes.
+	ChecksumsOffer
 )

@@ -103,7 +103,7 @@ type DeviceFacts struct {
 	SlowRequests  uint32 `nla:"17,slow_requests"`
 	SlowRequestMs uint64 `nla:"18,slow_request_ms"` // The duration of the last one.
 
-	// WantsSums says that the disk keeps checksums, or gets them as soon as it has the room.
+	// WantsSums says that the disk keeps checksums, or gets them when urbdadm grows the volume.
 	WantsSums bool `nla:"55,wants_sums"`
 
 	// Unreadable has the first sector and the length of the first ranges that the disk has failed to read, and has not read

@@ -93,7 +93,7 @@ type openedDisk struct {
 // openDisk opens a backing device and reads its meta data. It waits for as long as the device hangs. p.Admit may be nil.
 func (r *resource) openDisk(v *volume, c *control.DiskConf, p bind.Place) *openedDisk {
 	o, first := &openedDisk{conf: c}, p.Admit
-	p.Needed = r.sizeToHold(v)
+	p.Needed, p.OffersSums = r.sizeToHold(v), v.offersSums.Load()
 	p.Admit = func(b *bind.Backing) (err error) {
 		if first != nil {
 			err = first(b)

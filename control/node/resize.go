@@ -131,7 +131,7 @@ func (r *resource) resize(ctx context.Context, v *volume, p *genl.ResizeParms, a
 	if res = r.stopSumsForResize(v, b, *cmd); !res.Succeeded() {
 		return r.refitDevice(ctx, v, removed, res)
 	}
-	if b.MD.Super.Seal == md.NoSeal {
+	if !b.MD.Super.Seal.WantsSums() {
 		res = r.command(ctx, cmd)
 	} else { // The checksums can go on only when the core has ended the resize.
 		res = r.command(r.life, cmd)
@@ -265,6 +265,7 @@ func (r *resource) followSize(number uint32) {
 			if st, err := r.sizedStatus(v); err == nil && st.Disk > state.Negotiating && r.keepSizeOption(v, uint64(st.SizeOption)) {
 				r.commitChange()
 			}
+			r.takeSpareRoom(v)
 			if err := r.updateSize(r.life, v); err != nil {
 				r.log.Error().Err(err).Msg("resize: the block device")
 			}

@@ -122,6 +122,7 @@ type volume struct {
 	exposed      uint64            // The generation that applications saw last, as the journal has it.
 	stamp        uint64            // The device UUID of the meta data that were attached last.
 	sums         scrub.Sums        // What the engine was last told of the disk's checksums.
+	offersSums   atomic.Bool       // urbdadm manages the volume, and has sent genl.ChecksumsOffer.
 	comeback     comeback
 	followers    views.Followers // It is guarded by resource.followersMu.
 	bequest      *views.Bequest  // The last daemon's noted changes, until the disk is attached again.

@@ -84,7 +84,7 @@ func (r *resource) needsOf(v *volume) mdfile.Needs {
 
 // resumeSums gives new checksums to a disk that wants them, has none, and has the room.
 func (r *resource) resumeSums(v *volume, b *bind.Backing) control.Result {
-	if b.Sums != nil || b.MD.Super.Seal == md.NoSeal {
+	if b.Sums != nil || !b.MD.Super.Seal.WantsSums() {
 		return control.OK()
 	}
 	area, fits := b.RoomForSums(b.MD.Layout, r.needsOf(v))
@@ -99,6 +99,18 @@ func (r *resource) resumeSums(v *volume, b *bind.Backing) control.Result {
 		return control.Fail(genl.ErrIntr, "%v", err)
 	}
 	return control.OK()
+}
+
+// takeSpareRoom gives checksums to a disk that has waited for them, if its volume has turned out to leave the room. So it
+// is for a used disk that replaces another one: until it has met its peers, it may have data anywhere.
+func (r *resource) takeSpareRoom(v *volume) {
+	b, needs := r.backingOf(v), r.needsOf(v)
+	if b == nil || needs.Used == 0 {
+		return
+	}
+	if _, fits := b.RoomForSums(b.MD.Layout, needs); fits {
+		r.resumeSums(v, b) // If the core refuses, the next attach or resize does it.
+	}
 }
 
 // stopSumsForResize ends the checksums if the resize changes their area, or needs it. A resize that the core would
@@ -144,7 +156,7 @@ func (r *resource) giveUpSumsForPeer(number int) {
 		return
 	}
 	b := r.backingOf(v)
-	if b == nil || b.MD.Super.Seal == md.NoSeal {
+	if b == nil || !b.MD.Super.Seal.WantsSums() {
 		return
 	}
 	if b.Sums != nil {

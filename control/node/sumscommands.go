@@ -18,6 +18,8 @@ func (n *Node) ChangeChecksums(ctx context.Context, minor uint32, change genl.Ch
 	return n.changeVolume(ctx, minor, func(r *resource, v *volume) control.Result {
 		b := r.backingOf(v)
 		switch {
+		case change == genl.ChecksumsOffer:
+			return r.offerSums(v, b)
 		case b == nil:
 			return control.Code(genl.ErrNoDisk)
 		case change == genl.ChecksumsAdd:
@@ -64,6 +66,15 @@ func (r *resource) measureForSums(v *volume, b *bind.Backing) (*replication.Capa
 	return nil, control.Fail(genl.ErrDiskTooSmall, "%s has no room for checksums. Grow it by %d MiB, as with 'lvextend -L +%[2]dM'. "+
 		"Or shrink the data to %d KiB, and then the volume with 'urbdadm resize %s --size=%[3]dK'.",
 		b.Data.Path(), (enough-has+mib-1)/mib, area.Start>>10, r.volumeName(v.number))
+}
+
+// offerSums has the disk of a volume, and the later ones, get checksums as soon as they have the room. b may be nil.
+func (r *resource) offerSums(v *volume, b *bind.Backing) control.Result {
+	v.offersSums.Store(true)
+	if b == nil || !b.TakesOffer() {
+		return control.OK()
+	}
+	return r.storeSeal(v, b, md.SealWanted, 0)
 }
 
 // addSums gives a disk checksums. A disk without the room notes the wish, so that the volume does not take the room
@@ -127,9 +138,14 @@ func (r *resource) forgetSums(v *volume, b *bind.Backing) control.Result {
 	return succeedWith("The disk has forgotten all its checksums. A block gets a new one when it is written, or when a scrub finds its copies equal.")
 }
 
-// removeSums takes the seal away last, because the next attach would bring checksums back for a label alone.
+// removeSums erases the label too, because checksums come back for a label alone after another program has had the disk.
 func (r *resource) removeSums(v *volume, b *bind.Backing) control.Result {
-	if b.MD.Super.Seal == md.NoSeal {
+	if !b.MD.Super.Seal.WantsSums() {
+		if b.TakesOffer() {
+			if res := r.storeSeal(v, b, md.SealDeclined, 0); !res.Succeeded() {
+				return res
+			}
+		}
 		return succeedWith("The disk keeps no checksums.")
 	}
 	if res := r.stopSums(v, b, md.SealWanted); !res.Succeeded() {
@@ -138,7 +154,7 @@ func (r *resource) removeSums(v *volume, b *bind.Backing) control.Result {
 	if err := b.MD.EraseLabel(r.needsOf(v).Used); err != nil {
 		return control.Fail(genl.ErrIOMDDisk, "erase the label of the checksums: %v", err)
 	}
-	if res := r.storeSeal(v, b, md.NoSeal, b.MD.Layout.MaxData); !res.Succeeded() {
+	if res := r.storeSeal(v, b, md.SealDeclined, b.MD.Layout.MaxData); !res.Succeeded() {
 		return res
 	}
 	r.log.Info().Uint32("volume", v.number).Msg("the checksums of the disk were removed")

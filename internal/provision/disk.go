@@ -165,6 +165,9 @@ func createMeta(dev mdfile.Device, shape md.Shape, stamp uint64, sums *sumsWish)
 	sb.DeviceUUID = stamp
 	place := mdfile.Place{Device: dev, Placement: shape.Placement, Capacity: shape.Capacity}
 	if sums == nil {
+		if shape.Placement == md.Internal {
+			sb.Seal = md.SealDeclined
+		}
 		_, err = mdfile.Create(place, sb)
 	} else {
 		_, err = mdfile.CreateWithSums(place, sb, unit.SectorsOf(sums.Needs), !sums.KeepsData, rand.Uint64())

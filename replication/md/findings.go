@@ -1,6 +1,7 @@
 package md
 
 import (
+	"cmp"
 	"hash/crc32"
 	"slices"
 )
@@ -96,7 +97,7 @@ func (sb *Superblock) decodeReserved09(b []byte) {
 	case plain:
 		copy(sb.Findings[:], all[:findingsBytes09])
 	case sealed:
-		sb.Seal = Seal(be.Uint64(all[:]))
+		sb.Seal = cmp.Or(Seal(be.Uint64(all[:])), SealDeclined)
 		copy(sb.Findings[:], all[sealBytes:findingsBytes09])
 	}
 }
@@ -105,7 +106,9 @@ func (sb *Superblock) encodeReserved09(b []byte) {
 	var all reserved09
 	switch findings := sb.storedFindings(); {
 	case sb.Seal != NoSeal:
-		be.PutUint64(all[:], uint64(sb.Seal))
+		if sb.Seal != SealDeclined {
+			be.PutUint64(all[:], uint64(sb.Seal))
+		}
 		if slices.Max(findings[findingsBytes09-sealBytes:]) != 0 { // A part of the findings would mean something else.
 			findings = &noFindings
 		}

@@ -71,3 +71,13 @@ func TestSealAndFindingsShareTheRoom(t *testing.T) {
 		t.Errorf("findings that do not fit are decoded as %x, with the seal %x", got.Findings, got.Seal)
 	}
 }
+
+// urbd 0.5 takes any number but 0 for a wish for checksums.
+func TestDeclinedSealIsStoredAsZero(t *testing.T) {
+	sb, block := sealed(t)
+	sb.Seal = SealDeclined
+	sb.Encode(block)
+	if got, err := Decode(block); err != nil || got != sb || be.Uint64(reservedBytes(block)) != 0 {
+		t.Errorf("the reserved bytes %x give the seal %x, %v", reservedBytes(block), got.Seal, err)
+	}
+}

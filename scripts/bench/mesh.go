@@ -77,7 +77,11 @@ func (t *mesh) lines(i int, disk, medium string) (all []string) {
 		add("setup new-minor n0 %d 0 --diskless", t.minor)
 	} else {
 		add("setup new-minor n%d %d 0", i, t.minor+i)
-		add("meta --force %d v09 %s internal create-md %d", t.minor+i, disk, t.nodes-1)
+		plain := ""
+		if strings.HasSuffix(t.tools, "urbd") {
+			plain = "--no-checksums"
+		}
+		add("meta --force %d v09 %s internal create-md %d %s", t.minor+i, disk, t.nodes-1, plain)
 		add("setup attach %d %s %[2]s internal", t.minor+i, disk)
 	}
 	for k := 1; k < t.nodes; k++ {

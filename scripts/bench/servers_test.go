@@ -58,7 +58,7 @@ func urbdServers(t *testing.T, c *native.Cluster, dir string) []*server {
 			peers = hosts[2]
 		}
 		n.WriteFile("/etc/urbd.conf", "global { usage-count no; }\nresource "+native.Resource+" {\n"+peers+"}\n")
-		n.Run("urbdmeta", "--force", fmt.Sprint(native.Minor(i, 0)), "v09", disks[i], "internal", "create-md", "1")
+		n.Run("urbdmeta", "--force", fmt.Sprint(native.Minor(i, 0)), "v09", disks[i], "internal", "create-md", "1", "--no-checksums")
 		n.Run("urbdadm", "up", native.Resource)
 	}
 	a, b, alone := c.Nodes[0], c.Nodes[1], c.Nodes[2]

@@ -45,7 +45,7 @@ func newURBDPair(ctx context.Context, dir string, c pairConfig) (*urbdPair, erro
 }
 
 func (p *urbdPair) up(ctx context.Context) error {
-	if err := errors.Join(p.adm(ctx, "create-md", "--force"), p.adm(ctx, "up")); err != nil {
+	if err := errors.Join(p.adm(ctx, "create-md", "--force", "--no-checksums"), p.adm(ctx, "up")); err != nil {
 		return err
 	}
 	if err := p.follow(); err != nil {

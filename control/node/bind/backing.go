@@ -47,6 +47,8 @@ type Place struct {
 	ReadOnly  bool
 	Unlocked  bool // The memory is not locked. Tests without privileges set this.
 
+	OffersSums bool // A disk without checksums gets them as soon as it has the room, unless they were declined.
+
 	// Find is called if the meta data cannot be opened, with the error as why. It may look for internal
 	// meta data at another place, and move them to the end of the device. If Find is nil, the error is
 	// final.

@@ -26,6 +26,9 @@ func (b *Backing) WhyNoSums() string {
 	return ""
 }
 
+// TakesOffer reports whether the disk could have checksums, and nobody has asked for them or declined them yet.
+func (b *Backing) TakesOffer() bool { return b.MD.Super.Seal == md.NoSeal && b.WhyNoSums() == "" }
+
 // planSums decides which checksums the disk is attached with.
 func (b *Backing) planSums(conf *replication.DiskConf) (err error) {
 	asked := []unit.Sector{conf.DiskSize, b.place.Needed}
@@ -33,6 +36,9 @@ func (b *Backing) planSums(conf *replication.DiskConf) (err error) {
 		asked = append(asked, b.MD.Layout.MaxData)
 	}
 	hadSums := b.MD.Super.Seal.IsDrawn()
+	if b.place.OffersSums && b.TakesOffer() {
+		b.MD.Super.Seal = md.SealWanted
+	}
 	if b.Sums, err = b.MD.PlanSums(rand.Uint64(), asked...); err != nil {
 		return fmt.Errorf("store the seal of the checksums on %s: %w", b.Meta.Path(), err)
 	}
@@ -43,7 +49,7 @@ func (b *Backing) planSums(conf *replication.DiskConf) (err error) {
 // RoomForSums returns the area that checksums would have beside meta data with the layout l. It returns false if the
 // disk wants none, or cannot have them.
 func (b *Backing) RoomForSums(l md.Layout, needs mdfile.Needs) (checksum.Area, bool) {
-	if b.MD.Super.Seal == md.NoSeal || b.WhyNoSums() != "" {
+	if !b.MD.Super.Seal.WantsSums() || b.WhyNoSums() != "" {
 		return checksum.Area{}, false
 	}
 	return mdfile.SumsArea(b.MD.Super.Version, l, needs)

@@ -53,7 +53,7 @@ func TestAddForgetAndRemove(t *testing.T) {
 	seal := sealOf(t, a)
 	says(t, a.Run("urbdadm", "checksums", r0, "--add", "--only-here"), "already")
 	says(t, a.Run("urbdadm", "checksums", r0), "keeps checksums.")
-	if sealOf(t, a) != seal || sealOf(t, b) != md.NoSeal || a.Figures(0).Size != size {
+	if sealOf(t, a) != seal || sealOf(t, b) != md.SealDeclined || a.Figures(0).Size != size {
 		t.Fatalf("the seals are %x and %x, and the volume has gone from %d to %d KiB", sealOf(t, a), sealOf(t, b), size, a.Figures(0).Size)
 	}
 	expectChecked(t, a, 8*mib)
@@ -73,7 +73,7 @@ func TestAddForgetAndRemove(t *testing.T) {
 	load.End(t)
 	a.Run("urbdadm", "down", r0)
 	a.Run("urbdadm", "up", r0)
-	if seal := sealOf(t, a); seal != md.NoSeal {
+	if seal := sealOf(t, a); seal != md.SealDeclined {
 		t.Fatalf("an attach has given the disk the seal %x", seal)
 	}
 }

@@ -11,8 +11,8 @@ import (
 
 // This file decides whether a disk has checksums, and keeps their label and their seal in step.
 //
-// A disk wants checksums if its superblock has a seal, or if a label lies beyond the agreed size. It has them if their
-// area leaves the volume all that it needs. The stored ones count only if label and superblock have the same seal.
+// A disk wants checksums if its seal says so, or if it has no seal and a label lies beyond the agreed size. It has them if
+// their area leaves the volume all that it needs. The stored ones count only if label and superblock have the same seal.
 
 // Needs says how much of a disk its volume needs.
 type Needs struct {
@@ -67,7 +67,7 @@ func (f *File) PlanSums(random uint64, asked ...unit.Sector) (*checksum.Plan, er
 		needs.Used = f.Layout.MaxData
 	}
 	_, label, hasLabel := f.label(needs.Used)
-	if f.Super.Version != md.V09 || f.Super.Seal == md.NoSeal && !hasLabel {
+	if f.Super.Version != md.V09 || !f.WantsSums(needs.Used) {
 		return nil, nil
 	}
 	area, fits := SumsArea(f.Super.Version, f.Layout, needs)
@@ -82,6 +82,15 @@ func (f *File) PlanSums(random uint64, asked ...unit.Sector) (*checksum.Plan, er
 	}
 	f.Super.Seal = md.DrawSeal(random)
 	return NewSums(area, f.Super.Seal), f.Store()
+}
+
+// WantsSums reports whether the disk of a volume of the given size has checksums, or gets them as soon as it has the room.
+func (f *File) WantsSums(size unit.Sector) bool {
+	if f.Super.Seal != md.NoSeal {
+		return f.Super.Seal.WantsSums()
+	}
+	_, _, hasLabel := f.label(size)
+	return hasLabel
 }
 
 // NewSums returns the plan of checksums that begin anew under a seal that was just drawn.

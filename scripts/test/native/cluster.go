@@ -79,7 +79,7 @@ func New(t testing.TB, o Options) *Cluster {
 		case o.Checksums:
 			n.Run("urbdadm", "create-md", "--force", "--checksums", "all")
 		default:
-			n.Run("urbdadm", "create-md", "--force", "all")
+			n.Run("urbdadm", "create-md", "--force", "--no-checksums", "all")
 		}
 	})
 	if !o.Down {

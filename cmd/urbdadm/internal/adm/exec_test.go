@@ -2,6 +2,7 @@ package adm
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -10,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/urbd/urbd/control/config"
+	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/replication/md"
 )
 
@@ -45,6 +47,7 @@ func TestMain(m *testing.M) {
 	}
 	runDir = dir
 	readSuperblock = func(*config.Volume, bool) (md.Superblock, error) { return md.Superblock{}, errors.ErrUnsupported } // The disks are made up.
+	prepareChecksums = func(context.Context, uint32, genl.ChecksumsChange) {}
 	code := m.Run()
 	os.RemoveAll(dir)
 	os.Exit(code)

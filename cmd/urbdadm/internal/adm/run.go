@@ -149,7 +149,8 @@ func (a *app) child(c *call, out io.Writer) int {
 	if c.tool == toolSetup {
 		env = append(env, "URBD_OPTIONS_CHECKED=1") // We have warned of options without effect already.
 	}
-	env = append(env, a.volumeOf(c)...)
+	env = slices.Concat(env, a.volumeOf(c), a.nameForMeta(c))
+	a.offerSums(ctx, c)
 	errs := a.stderr
 	switch {
 	case len(c.orElse) > 0: // The failure is news only if the other way fails too.

@@ -78,6 +78,8 @@ func newCluster(t *testing.T, r resource) *cluster {
 			args := []string{"create-md", "--force"}
 			if r.sums {
 				args = append(args, "--checksums")
+			} else {
+				args = append(args, "--no-checksums")
 			}
 			h.adm(append(args, "all")...)
 		}

@@ -23,7 +23,7 @@ func TestEcosystem_DMIntegrity(t *testing.T) {
 	for _, h := range c.both() {
 		h.WriteFile("/etc/urbd.conf", c.Expand(c.r.config()))
 		t.Cleanup(h.clear)
-		h.adm("create-md", "--force", "all")
+		h.adm("create-md", "--force", "--no-checksums", "all")
 	}
 	c.up()
 	c.a.adm("primary", "r0")

@@ -72,7 +72,7 @@ func TestReboot_Machine(t *testing.T) {
 	m.bob.start()
 	first := os.Getenv("URBD_REBOOT_LIFE") == "1"
 	if first {
-		m.bob.adm("create-md", "--force", "r0")
+		m.bob.adm("create-md", "--force", "--no-checksums", "r0")
 	}
 	m.bob.adm("up", "r0")
 	m.alice.Run("systemd-notify", "--ready")
@@ -93,7 +93,7 @@ func (m *machine) begin() {
 	m.alice.Shell(`systemctl daemon-reload
 udevadm control --reload
 systemctl start urbd.service
-` + adm + ` create-md --force r0
+` + adm + ` create-md --force --no-checksums r0
 ` + adm + ` up r0
 ` + adm + ` wait-connect r0
 ` + adm + ` new-current-uuid --clear-bitmap r0/0

@@ -53,7 +53,7 @@ func TestWrite_ThinPool(t *testing.T) {
 	for _, h := range c.both() {
 		h.WriteFile("/etc/urbd.conf", c.Expand(c.r.config()))
 		h.t.Cleanup(h.clear) // The daemon has to let go of the thin volumes before they are removed.
-		h.adm("create-md", "--force", "all")
+		h.adm("create-md", "--force", "--no-checksums", "all")
 	}
 	const write = "dd if=/dev/urandom of=%s bs=64k seek=%d count=%d oflag=direct status=none\n"
 	c.a.Shell(fmt.Sprintf(write+write, c.a.Disk(0).Path, 70, 1, c.a.Disk(1).Path, 70, 1))

@@ -82,7 +82,7 @@ func (n *Node) CreateMD(options ...string) error {
 		line = append(line, strconv.Itoa(len(n.faces)))
 	}
 	if len(options) > 0 {
-		line[0] = program("urbdmeta")
+		line = append([]string{"env", "URBD_FOR_DRBDADM=1", program("urbdmeta")}, line[1:]...) // It then makes no checksums.
 	}
 	_, err := n.Try(append(line, options...)...)
 	return err

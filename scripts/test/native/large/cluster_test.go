@@ -64,7 +64,7 @@ func newCluster(t testing.TB, s shape) *cluster {
 			}
 			c.truncate(n, v)
 		}
-		n.Run("urbdadm", "create-md", "--force", "--max-peers=2", r0)
+		n.Run("urbdadm", "create-md", "--force", "--no-checksums", "--max-peers=2", r0)
 	}
 	return c
 }

@@ -182,8 +182,8 @@ func (s *survey) manyResources(count int) {
 		m.Put("/etc/urbd.d/others.res", text.String())
 		m.Sh(fmt.Sprintf("systemctl start urbd; for i in $(seq 0 %d); do truncate -s 8M /srv/other$i; done", count-2))
 	}
-	s.beta.Sh("urbdadm create-md --force all; urbdadm up all")
-	s.time("create-md all", alpha, "urbdadm create-md --force all")
+	s.beta.Sh("urbdadm create-md --force --no-checksums all; urbdadm up all")
+	s.time("create-md all", alpha, "urbdadm create-md --force --no-checksums all")
 	s.time("up all, wait-connect all", alpha, "urbdadm up all; urbdadm wait-connect all")
 	alpha.Sh("for r in $(urbdadm sh-resources); do urbdadm new-current-uuid --clear-bitmap $r/0; done")
 	s.time("init of one more", alpha, "urbdadm init demo "+onThree+"; urbdadm wait-sync demo")

@@ -70,7 +70,7 @@ func config(count int, common []string) string {
 // others.
 func (n *node) makeMeta() {
 	n.t.Helper()
-	n.Run("urbdadm", "create-md", "--force", name(0))
+	n.Run("urbdadm", "create-md", "--force", "--no-checksums", name(0))
 	const size = 256 << 10 // all of them, at the end of the disk
 	buf := make([]byte, size)
 	at := int64(diskMB<<20 - size)

@@ -129,6 +129,8 @@ func (m *member) createPlainMetaData(volume int) {
 	command := []string{"urbdadm", "--max-peers", "7", "--", "--force"}
 	if hasChecksums() && !m.hasExternalMetaData {
 		command = append(command, "--checksums")
+	} else {
+		command = append(command, "--no-checksums")
 	}
 	m.Run(append(command, "create-md", fmt.Sprint("r0/", volume))...)
 }
