@@ -112,12 +112,18 @@ func (c *change) checkPlanHolds() error {
 
 func (c *change) carryOut() error {
 	fmt.Fprintln(c.out)
+	if err := c.prepareGrowth(); err != nil {
+		return err
+	}
 	for i, stage := range c.stages {
 		// Like a copy, a node that can take the service and the backup over is added before one is taken away.
 		if stage.Change >= reshape.ReplaceDisk && c.stages[i-1].Change < reshape.ReplaceDisk {
 			if err := c.spreadDuties(c.stages[i-1].Layout); err != nil {
 				return err
 			}
+		}
+		if err := c.keepLastCopies(stage); err != nil {
+			return err
 		}
 		for _, s := range stage.Steps {
 			if c.texts[i] == nil && s.Action != reshape.Await {

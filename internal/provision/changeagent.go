@@ -64,6 +64,10 @@ func (a *agent) doChange(s step, q *changeRequest, r *changeReply) (err error) {
 		}
 	case stepForget:
 		err = a.forgetFormerPeers()
+	case stepScrub:
+		r.Scrub, err = a.beginScrub()
+	case stepSums:
+		err = a.prepareSums()
 	case stepResize:
 		err = run(a.self, "resize", a.job.Resource)
 	case stepDown:

@@ -19,6 +19,8 @@ const (
 	stepWrite   step = "write"   // writes the file
 	stepAdjust  step = "adjust"  // brings the resource up as the file has it
 	stepForget  step = "forget"  // forgets the nodes that have left the file
+	stepScrub   step = "scrub"   // begins a scrub
+	stepSums    step = "sums"    // gives the new room of the disks to their checksums first
 	stepResize  step = "resize"  // grows the volume
 	stepDown    step = "down"    // takes the resource down, also for the next boot
 	stepErase   step = "erase"   // erases the meta data, and wipes the saved blocks or sets them aside
@@ -46,6 +48,7 @@ type changeReply struct {
 	State          *control.Resource // stepState. It is nil if the resource is not up.
 	Definition     *definition       // stepTry
 	Disk, MetaDisk *diskFacts        // stepExamine
+	Scrub          uint64            `json:",omitempty"` // stepScrub: its ID
 	Notes          []string          // They are for the administrator.
 	Left           *leftovers        `json:",omitempty"` // stepErase: the blocks that were set aside. stepRemove: all that stays.
 }

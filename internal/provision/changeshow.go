@@ -117,6 +117,9 @@ func (c *change) details(s reshape.Stage) (lines []string) {
 		return append(c.growthDetails(), "Only the disk of "+s.Node+" counts as a good copy until the new space is synchronised.")
 	}
 	p, t := c.find(s.Node), c.targets[s.Node]
+	if s.Change >= reshape.ReplaceDisk && c.isGood(p) {
+		add("First a scrub reads all copies, and mends the other disks from the old one.")
+	}
 	for _, d := range t.newDisks {
 		lines = append(lines, d.destroyed...)
 		add("%s (%s) gets meta data with %d bitmap slots, and is overwritten with a copy of the volume.", d.Disk, prose.Size(d.data.Size), d.slots)

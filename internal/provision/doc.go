@@ -24,6 +24,7 @@
 //	observe.go    the facts from which package reshape plans
 //	texts.go      the files of each stage, by package confedit
 //	apply.go      carries the plan out; await.go waits for a whole cluster, changeshow.go prints
+//	lastcopy.go   checks the disks that stay before one is taken away
 //	destroy.go    takes a resource down and off all its machines
 //
 // witness.go and changewitness.go give two nodes a witness.

@@ -1,11 +1,15 @@
 package provision
 
 import (
+	"context"
 	"fmt"
 	"slices"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/client"
+	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/provision/reshape"
+	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
@@ -54,6 +58,28 @@ func (c *change) howToFree(p *participant) string {
 		return fmt.Sprintf("Run 'urbdadm service %s resume' and plan again, or 'urbdadm service %[1]s stop',", c.resource)
 	}
 	return fmt.Sprintf("Unmount it on %s and stop its users, which 'urbdadm health %s' there names,", p.name, c.resource)
+}
+
+// prepareGrowth has the checksums take their part of the new room, and move there. A resize would move them too, but its
+// peers wait only for so long. This comes before all stages, because the volume may grow by itself in one of them.
+func (c *change) prepareGrowth() error {
+	for _, p := range c.reached() {
+		if c.cluster == nil || !c.cluster.Grows || p.State == nil || p.session.Level < release.Level06 {
+			continue
+		}
+		if _, err := p.do(stepSums, changeRequest{}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (a *agent) prepareSums() error {
+	r, err := a.state()
+	for _, v := range attachedVolumes(r) {
+		client.PrepareChecksums(context.Background(), uint32(v.Minor), genl.ChecksumsOffer)
+	}
+	return err
 }
 
 // resize leaves a volume that has grown by itself, as it does when its last small disk is replaced.

@@ -137,17 +137,21 @@ func (c *Cluster) remove(gone *Node) {
 // next returns the first stage that is safe, and the cluster after it.
 func (c *Cluster) next() (after *Cluster, stage Stage, refusal error) {
 	adds := c.has(func(n *Node) bool { return n.change() < ReplaceDisk })
-	for change := RenewDisk; change <= Leave; change++ {
-		for i := range c.Nodes {
-			if n := &c.Nodes[i]; n.change() != change || adds && change >= ReplaceDisk && n.Good {
-				continue
+	// A good disk is compared with all others before it goes, and for that all of them have to be good.
+	hasBadDisk := c.has(func(n *Node) bool { return n.change() != unchanged && n.Disk != "" && !n.Good })
+	for _, sparesGood := range []bool{adds || hasBadDisk, adds} {
+		for change := RenewDisk; change <= Leave; change++ {
+			for i := range c.Nodes {
+				if n := &c.Nodes[i]; n.change() != change || sparesGood && change >= ReplaceDisk && n.Good {
+					continue
+				}
+				after = c.clone()
+				stage, err := after.changeNode(&after.Nodes[i])
+				if err == nil {
+					return after, stage, nil
+				}
+				refusal = cmp.Or(refusal, err)
 			}
-			after = c.clone()
-			stage, err := after.changeNode(&after.Nodes[i])
-			if err == nil {
-				return after, stage, nil
-			}
-			refusal = cmp.Or(refusal, err)
 		}
 	}
 	return nil, stage, refusal
