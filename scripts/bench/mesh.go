@@ -78,7 +78,7 @@ func (t *mesh) lines(i int, disk, medium string) (all []string) {
 	} else {
 		add("setup new-minor n%d %d 0", i, t.minor+i)
 		plain := ""
-		if strings.HasSuffix(t.tools, "urbd") {
+		if t.what == "urbd" { // DRBD and earlier releases make no checksums by themselves.
 			plain = "--no-checksums"
 		}
 		add("meta --force %d v09 %s internal create-md %d %s", t.minor+i, disk, t.nodes-1, plain)

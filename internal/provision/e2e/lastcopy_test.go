@@ -7,8 +7,8 @@ import (
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-func rotBlock(n *native.Node, disk string, at int64) {
-	n.Shell(fmt.Sprintf("dd if=/dev/urandom of=%s bs=4k seek=%d count=1 oflag=direct,sync status=none", disk, at/4096))
+func rotBlock(n *native.Node, at int64) {
+	n.Shell(fmt.Sprintf("dd if=/dev/urandom of=/dev/sdb bs=4k seek=%d count=1 oflag=direct,sync status=none", at/4096))
 }
 
 func expectBlock(t *testing.T, n *native.Node, at int64, want []byte) {
@@ -25,17 +25,20 @@ func expectBlock(t *testing.T, n *native.Node, at int64, want []byte) {
 	expectEqual(t, "the block that has rotted", got, want)
 }
 
-// Nobody has read the rotten block when the only other disk is replaced, or is taken away.
+// Nobody has read the rotten blocks when the disk with the only good copy goes.
 func TestApply_MendsFromTheDiskThatGoes(t *testing.T) {
-	w := newWorkshop(t, "alpha:/dev/sdb beta:/dev/sdb", "alpha", "beta")
-	alpha := w.Nodes[0]
+	w := newWorkshop(t, "alpha:/dev/sdb beta:/dev/sdb gamma:/dev/sdb", "alpha", "beta", "gamma")
+	alpha, beta := w.Nodes[0], w.Nodes[1]
 	data := noise(1, 4096)
 	write(t, alpha, 1, 2*mib, data)
-	for _, nodes := range []string{"alpha:/dev/sdb beta:/dev/sdc", "alpha:/dev/sdb beta:none"} {
-		rotBlock(alpha, "/dev/sdb", 2*mib)
-		expectOrder(t, w.apply(alpha, nodes), "First a scrub reads all copies", "Comparing all copies while beta")
-		expectBlock(t, alpha, 2*mib, data)
-	}
+	rotBlock(alpha, 2*mib)
+	rotBlock(beta, 2*mib)
+	expectOrder(t, w.apply(alpha, threeNodes), "First a scrub reads all copies", "Comparing all copies while gamma")
+	expectBlock(t, alpha, 2*mib, data)
+
+	rotBlock(alpha, 2*mib)
+	w.apply(alpha, "alpha:/dev/sdb beta:/dev/sdc gamma:none")
+	expectBlock(t, alpha, 2*mib, data)
 }
 
 // Without a Primary nothing is mended. The rotten disk itself may go, and so may a dead one.
@@ -45,7 +48,7 @@ func TestApply_KeepsTheLastGoodCopy(t *testing.T) {
 	data := noise(1, 4096)
 	write(t, alpha, 1, 2*mib, data)
 	w.await(alpha, "the demotion", "urbdadm secondary demo")
-	rotBlock(alpha, "/dev/sdb", 2*mib)
+	rotBlock(alpha, 2*mib)
 	said := alpha.Fails(command("apply demo --yes alpha:/dev/sdb beta:/dev/sdc")...).Stderr
 	expectText(t, said, "the disk of beta may have the last good copy", "alpha has no good copy of the block at offset 2097152", "urbdadm primary demo")
 
@@ -62,12 +65,12 @@ func TestApply_RefusesWhileCopiesDiffer(t *testing.T) {
 	alpha := w.Nodes[0]
 	data := noise(1, 4096)
 	write(t, alpha, 1, 2*mib, data)
-	rotBlock(alpha, "/dev/sdb", 2*mib)
+	rotBlock(alpha, 2*mib)
 	expectText(t, alpha.Fails(command("apply demo --yes "+threeNodes)...).Stderr, "the copy of alpha is outvoted at offset 2097152", "--repair")
 	alpha.Run("urbdadm", "scrub", "demo", "--repair")
 	w.apply(alpha, threeNodes)
 
-	rotBlock(alpha, "/dev/sdb", 2*mib)
+	rotBlock(alpha, 2*mib)
 	const replaced = "alpha:/dev/sdb beta:/dev/sdc gamma:none"
 	expectText(t, alpha.Fails(command("apply demo --yes "+replaced)...).Stderr, "nothing says which is right", "--keep NODE")
 	alpha.Run("urbdadm", "scrub", "demo", "--keep", "beta")
