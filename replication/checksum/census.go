@@ -58,6 +58,9 @@ func (g *Guard) setCounts(region uint64, c counts) {
 
 // survey answers a Survey.
 func (g *Guard) survey(r *region) Result {
+	if g.summaries[r.number].isStale { // The write of its index may have failed.
+		g.noteChange(r)
+	}
 	g.recount(r)
 	next := r.number + 1
 	for next < uint64(len(g.summaries)) && g.summaries[next].isSeen && !g.summaries[next].isUnlearnt() && !g.summaries[next].isStale {

@@ -77,10 +77,15 @@ func (g *Guard) mayChange(o *op) bool {
 		}
 	}
 	if !areOpen || o.kind.changesData() {
-		return areOpen && (g.rechecking == nil || !o.touched.overlaps(g.rechecking.suspects))
+		return areOpen && !g.isHeld(o)
 	}
 	// Two requests that ask about one block could come to different ends.
 	return !slices.ContainsFunc(g.changing, func(c change) bool { return c.op.isWatched && c.op.isStarted && c.overlaps(o.touched) })
+}
+
+// isHeld reports whether a change has to wait for a second read of its blocks, or for the write of a peer's copy.
+func (g *Guard) isHeld(o *op) bool {
+	return o.kind.changesData() && g.rechecking != nil && o.touched.overlaps(g.rechecking.suspects)
 }
 
 // onlyDiscards reports whether a request leaves zeroes that a thin pool may change.

@@ -96,7 +96,7 @@ func (g *Guard) endRead(o *op) (isWaiting bool) {
 		if isWaiting, hasEnded := g.inquire(o); !hasEnded {
 			return isWaiting
 		}
-		o.suspects, q.outvotedHull = o.suspects.hull(q.outvotedHull), blocks{}
+		o.suspects, q.toReread = o.suspects.hull(q.toReread), blocks{}
 	}
 	if o.errno == 0 && !o.suspects.isEmpty() {
 		return !g.readAgain(o)
@@ -190,6 +190,9 @@ func (g *Guard) checkAgain(o *op, errno int32) {
 			g.host.Mismatch(block * BlockBytes)
 		case isInDoubt:
 			o.doubts = o.doubts.hull(oneBlock(block))
+			if o.inquiry.isBegun { // The inquiry has ended, and was not about these data.
+				o.spoil(oneBlock(block))
+			}
 		}
 		o.suspects.first++
 		o.bring(block, data)

@@ -88,8 +88,12 @@ func (g *Guard) Done(x *IO, errno int32) {
 
 // CacheLost is called when the disk has failed a flush or a durable write that went past the Guard.
 func (g *Guard) CacheLost() {
-	if !g.isStopped {
-		g.doubtOpenZones()
+	if g.isStopped {
+		return
+	}
+	g.doubtOpenZones()
+	if m := g.mover; m != nil && !m.isFlushed {
+		g.doubtMoved(blocks{0, g.plan.places()})
 	}
 }
 
@@ -201,8 +205,10 @@ func (g *Guard) done(x *IO, errno int32) {
 	if x.IsOwn {
 		g.ownIO--
 	}
-	if x.FUA && errno != 0 && errno != errnoNoSpace && !g.isStopped {
-		g.doubtOpenZones() // A disk without FUA of its own has failed a flush.
+	if errno != 0 && (x.Kind == Flush || x.FUA && errno != errnoNoSpace) { // A disk without FUA of its own has failed a flush.
+		if g.CacheLost(); x.IsOwn {
+			g.host.FlushFailed()
+		}
 	}
 	if o := x.op; o != nil {
 		g.partDone(o, x, errno)

@@ -39,7 +39,7 @@ type inquiry struct {
 	differing               uint64 // A disk in sync has another copy of these.
 	isReplacing             bool   // The first of taken is being written.
 
-	outvotedHull             blocks // Some of these have a peer's sum, which they do not fit.
+	toReread                 blocks // Some of these have a peer's sum, which they do not fit, or were written after they had been taken.
 	hasUnsettled, hasDispute bool
 }
 
@@ -106,7 +106,7 @@ func (g *Guard) inquire(o *op) (isWaiting, hasEnded bool) {
 		if q.left.isEmpty() {
 			break
 		}
-		q.Doubt, q.differing = o.doubtIn(q.left), 0
+		q.Doubt, q.question, q.differing = o.doubtIn(q.left), look.Question{}, 0
 		q.left.first += look.QuestionBlocks
 	}
 	return false, true
@@ -126,7 +126,10 @@ func (g *Guard) noteSettled(o *op) {
 	}
 	for block := range q.each(q.outvoted &^ spoiled) {
 		g.setSum(o.pageOf(block), block, q.sums[block-q.First])
-		q.outvotedHull = q.outvotedHull.hull(oneBlock(block))
+		q.toReread = q.toReread.hull(oneBlock(block))
+	}
+	if dropped := q.taken & spoiled; dropped != 0 && o.kind == Read { // Its memory has a copy that the disk will not get.
+		q.toReread = q.toReread.hull(hullOf(dropped, q.First))
 	}
 	q.agreed, q.outvoted = 0, 0
 	q.taken &^= spoiled
@@ -263,12 +266,4 @@ func (g *Guard) replace(o *op) bool {
 	o.pending++
 	g.issueOwn(&o.again)
 	return true
-}
-
-// endReplacement follows that write. If it has failed, the block may be torn, and the disk's cache lost.
-func (g *Guard) endReplacement(o *op, errno int32) {
-	g.replaced++
-	if o.errno = errno; errno != 0 && errno != errnoNoSpace {
-		g.host.FlushFailed()
-	}
 }

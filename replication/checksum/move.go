@@ -156,10 +156,7 @@ func (g *Guard) moved(errno int32) {
 		return
 	}
 	if m.io.Kind == Flush {
-		if m.isFlushed, m.errno = true, errno; errno != 0 {
-			g.doubtMoved(blocks{0, g.plan.places()})
-			g.host.FlushFailed()
-		}
+		m.isFlushed, m.errno = true, errno
 		return
 	}
 	mem := g.long[:(m.chunk.end-m.chunk.first)*BlockBytes]

@@ -115,6 +115,9 @@ func (o *op) data(block uint64) []byte { return o.main.Mem[block*BlockBytes-o.ma
 // advance takes a request as far as it can go, and reports whether it waits for something other than its own I/O.
 func (g *Guard) advance(o *op) (isWaiting bool) {
 	if g.isStopped {
+		if !o.isPassed && g.isHeld(o) { // A peer's copy may still be on its way to the disk.
+			return true
+		}
 		g.advanceUnguarded(o)
 		return false
 	}
@@ -179,7 +182,8 @@ func (g *Guard) partDone(o *op, x *IO, errno int32) {
 	case readingAgain:
 		g.checkAgain(o, errno)
 	case replacing:
-		g.endReplacement(o, errno)
+		o.errno = errno
+		g.replaced++
 	}
 }
 

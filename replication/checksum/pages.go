@@ -24,7 +24,7 @@ func (g *Guard) load(o *op) bool {
 		case p.state == reading:
 		case r.state == ready && isUniform && (sum != Unknown || !r.isHinted(p.page)):
 			fill(p.mem, sum)
-			p.state = ready
+			g.countPage(p)
 		case p.state == unread:
 			g.read(p)
 		case r.state == ready:
@@ -80,13 +80,20 @@ func (g *Guard) takeIndex(r *region, errno int32) {
 // takePage takes a page from the disk. One that is torn, stale or damaged is a hint.
 func (g *Guard) takePage(p *slot) {
 	r := p.region
-	if p.state = ready; p.isUnreadable {
+	if p.isUnreadable {
 		clear(p.mem)
 	}
 	if !r.isHinted(p.page) && (p.isUnreadable || hashOfPage(p.mem) != r.hashes[p.page]) {
 		g.damaged++
 		g.hint(r, 1<<p.page)
 	}
+	g.countPage(p)
+}
+
+// countPage makes a page ready. The numbers in its index may be those of a later state that a crash has lost.
+func (g *Guard) countPage(p *slot) {
+	r := p.region
+	p.state = ready
 	if blocks := g.plan.Start/BlockBytes - p.blocks().first; blocks < pageBlocks {
 		clear(p.mem[blocks*SumBytes:]) // The disk may have been larger.
 	}

@@ -109,7 +109,7 @@ func (g *Guard) endPart(o *op) (isWaiting, hasEnded bool) {
 	if isWaiting, hasEnded = g.inquire(o); !hasEnded {
 		return isWaiting, false
 	}
-	if result.Errno = cmp.Or(result.Errno, o.errno); !q.outvotedHull.isEmpty() {
+	if result.Errno = cmp.Or(result.Errno, o.errno); !q.toReread.isEmpty() {
 		result.Errno = cmp.Or(result.Errno, ErrnoMismatch)
 	}
 	result.IsDisputed = result.IsDisputed || q.hasDispute

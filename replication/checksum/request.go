@@ -122,7 +122,7 @@ type Host interface {
 	Finish(id uint64, r Result)
 	// Mismatch names a block that has failed its sum twice. Its read ends with ErrnoMismatch next.
 	Mismatch(off uint64)
-	// FlushFailed says that the disk has failed a flush of the Guard, and so may have lost other writes.
+	// FlushFailed says that the disk has failed a flush or a durable write of the Guard, and so may have lost other writes.
 	FlushFailed()
 	// Unlearnt says that a region needs a Relearn, which it did not when the Guard last had its index.
 	Unlearnt()

@@ -131,8 +131,11 @@ func (g *Guard) labelWritten(errno int32) {
 
 // closeZones begins the flush after which the idle zones are closed.
 func (g *Guard) closeZones() {
+	if !g.isClosingDue || g.isFlushing || g.isStopped {
+		return
+	}
 	isSettling := len(g.settled) > 0
-	if !g.isClosingDue || g.isFlushing || g.isStopped || isSettling && (g.isStoring() || g.relearning != nil) {
+	if isSettling && (g.isStoring() || slices.ContainsFunc(g.changing, func(c change) bool { return c.op.kind == Relearn })) {
 		return
 	}
 	g.isClosingDue = false
@@ -150,8 +153,6 @@ func (g *Guard) closeZones() {
 // flushed closes the zones whose data and sums are stable now.
 func (g *Guard) flushed(errno int32) {
 	if g.isFlushing = false; errno != 0 {
-		g.doubtOpenZones()
-		g.host.FlushFailed()
 		return
 	}
 	g.open = slices.DeleteFunc(g.open, func(n uint64) bool {
