@@ -153,9 +153,6 @@ func (r *resource) attachOpened(ctx context.Context, v *volume, o *openedDisk) c
 	v.backing, v.disk, v.stamp = backing{b}, c, stamp
 	r.mu.Unlock()
 	r.scrubs.Wake()
-	if b.HasLostLabel {
-		r.scrubs.CountDamagedSums(v.number, 1)
-	}
 	r.setClient(v, false)
 	r.noteSize(v, b)
 	r.rememberDisk(v, admission)

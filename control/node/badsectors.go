@@ -89,7 +89,7 @@ func (r *resource) mendLoop() {
 		case <-r.life.Done():
 			return
 		case bad := <-r.mends.asked:
-			r.mendRange(bad, true)
+			_ = r.mendRange(r.life, bad, true) // The peer asks again.
 			continue
 		case <-r.mends.due:
 			pause = firstMendPause
@@ -113,7 +113,7 @@ func (r *resource) mendOwnDisks() (hadAny bool) {
 			first, end := unit.Outward(span.From, span.End-span.From)
 			bad := volumeRange{d.Vol, first.Sector().Bytes(), uint32((min(end.Sector(), max(d.Size, span.End)) - first.Sector()).Bytes())}
 			if primary < 0 || s.Role == state.Primary {
-				r.mendRange(bad, primary < 0 && s.Role == state.Primary)
+				_ = r.mendRange(r.life, bad, primary < 0 && s.Role == state.Primary) // The core goes on listing it.
 			} else if err := r.sendNote(r.life, s.Conns[primary].Peer, topicBadSector, bad); err != nil {
 				r.log.Debug().Err(err).Msg("the Primary could not be asked to mend a bad sector")
 			}
@@ -139,8 +139,8 @@ func (r *resource) logLostRot(volume int, report mend.Report) {
 
 // mendRange compares a range, and with mayWrite mends the blocks that need no administrator. Where the copies go on
 // differing, the disks store a finding.
-func (r *resource) mendRange(bad volumeRange, mayWrite bool) {
-	ctx, cancel := context.WithTimeout(r.life, mendPatience)
+func (r *resource) mendRange(ctx context.Context, bad volumeRange, mayWrite bool) error {
+	ctx, cancel := context.WithTimeout(ctx, mendPatience)
 	defer cancel()
 	report, err := r.copiesOf(bad.Volume).Compare(ctx, mend.Range{Offset: bad.Offset, Bytes: bad.Bytes})
 	r.logLostRot(bad.Volume, report)
@@ -164,6 +164,7 @@ func (r *resource) mendRange(bad volumeRange, mayWrite bool) {
 	if err = cmp.Or(err, r.storeFindings(ctx, bad.Volume, differing)); err != nil && r.life.Err() == nil {
 		r.log.Info().Err(err).Int("volume", bad.Volume).Msg("a bad sector is not mended yet")
 	}
+	return err
 }
 
 // storeFindings has the disks store that their copies of some blocks differ.

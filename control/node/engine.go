@@ -76,6 +76,7 @@ func (r *resource) startEngine() error {
 		Name: r.name(), Core: core, Peers: r.peers(), Handlers: (*handlers)(r), Notebook: notebook,
 		Tracer: r.onTransitions, Reported: r.onStatesReported, Died: r.onEngineDied, Refused: r.onRefusedRequest, Digest: bind.Digest, Resize: r.onPeerResize, Knock: r.onKnock,
 		StoreVote: r.storeVote, DiskError: r.onDiskError, Mismatch: r.onMismatch, SumCache: r.n.sumCache, Note: r.onNote,
+		SumsLack:        func(vol uint16) { r.scrubs.SumsLack(uint32(vol)) },
 		SaveOverwritten: func(vol uint16, blocks []engine.Overwritten) { r.saveOverwritten(first.NodeID, vol, blocks) },
 	})
 	if err != nil {

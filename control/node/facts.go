@@ -70,7 +70,7 @@ func (r *resource) examine(used map[uint32]bool) control.Resource {
 	}
 	for i := range x.Volumes {
 		addVolumeFacts(&out, &x.Volumes[i])
-		r.addSumsFacts(&out, &x.Volumes[i])
+		addSumsFacts(&out, &x.Volumes[i])
 	}
 	for i := range s.Devices {
 		r.addBadSectorFacts(&out, &s.Devices[i])

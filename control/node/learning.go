@@ -2,10 +2,14 @@ package node
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"syscall"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/node/bind"
 	"github.com/urbd/urbd/internal/scrub"
+	"github.com/urbd/urbd/internal/scrub/mend"
 	"github.com/urbd/urbd/replication/checksum"
 	"github.com/urbd/urbd/replication/engine"
 	"github.com/urbd/urbd/replication/unit"
@@ -21,22 +25,66 @@ func (r *resource) noteSums(v *volume, bytes uint64) {
 	r.scrubs.Wake()
 }
 
-func (x scrubbedResource) AskSums(ctx context.Context, volume uint32, kind checksum.Kind, offset uint64) (lacks bool, _ error) {
+func (x scrubbedResource) AskSums(ctx context.Context, volume uint32, kind checksum.Kind, offset uint64) (checksum.Result, error) {
 	result, err := x.r.currentEngine().AskSums(ctx, uint16(volume), checksum.Request{Kind: kind, Off: offset})
-	if err == nil && result.Errno != 0 {
-		err = syscall.Errno(result.Errno)
+	if err == nil && result.Errno != 0 && (kind == checksum.Survey || result.Errno == checksum.ErrnoStopped) {
+		return checksum.Result{}, syscall.Errno(result.Errno)
 	}
-	return result.Lacks, err
+	return result, err
 }
 
-func (r *resource) addSumsFacts(out *control.Resource, v *engine.ExaminedVolume) {
+func (x scrubbedResource) Mend(ctx context.Context, volume uint32, page mend.Range) error {
+	r, view := x.r, x.View()
+	bad, self := volumeRange{int(volume), page.Offset, page.Bytes}, uint32(1)<<view.Self
+	err := r.mendRange(ctx, bad, view.Primaries == self)
+	if view.Primaries != self {
+		r.haveMended(bad) // Beside a Primary only that node can store a finding.
+	}
+	return err
+}
+
+// countedFaults is how many faults of an attached disk's checksums the keeper has been told.
+type countedFaults struct {
+	backing *bind.Backing
+	scrub.Faults
+}
+
+func (x scrubbedResource) NoteSumsFaults(ctx context.Context, number uint32) error {
+	r, v := x.r, x.r.volumeByNumber(int(number))
+	if v == nil {
+		return nil
+	}
+	b := r.backingOf(v)
+	examined, err := r.currentEngine().Examine(ctx)
+	if err != nil {
+		return err
+	}
+	i := slices.IndexFunc(examined.Volumes, func(e engine.ExaminedVolume) bool { return uint32(e.Vol) == number })
+	if b == nil || i < 0 || examined.Volumes[i].Sums == nil {
+		return errors.New("the disk is being attached or detached")
+	}
+	stats := examined.Volumes[i].Sums
+	now := scrub.Faults{Rotten: stats.Replaced, DamagedSums: stats.Damaged + uint64(bit(b.HasLostLabel))}
+	r.mu.Lock()
+	before := v.counted
+	if before.backing != b {
+		before = countedFaults{}
+	}
+	v.counted = countedFaults{b, now}
+	r.mu.Unlock()
+	more := scrub.Faults{Rotten: now.Rotten - min(now.Rotten, before.Rotten), DamagedSums: now.DamagedSums - min(now.DamagedSums, before.DamagedSums)}
+	if more != (scrub.Faults{}) {
+		r.scrubs.CountFaults(number, more)
+	}
+	return nil
+}
+
+func addSumsFacts(out *control.Resource, v *engine.ExaminedVolume) {
 	d := out.Device(uint32(v.Vol))
 	if d == nil || v.Sums == nil {
 		return
 	}
-	f := &d.Facts
-	unlearnt, isSurveyed := r.scrubs.Unlearnt(d.Volume)
-	f.HasSums, f.SumsAreCounted = true, isSurveyed && v.Sums.Surveyed == v.Sums.Bytes
-	f.SumsKnown, f.SumsUnlearnt = v.Sums.Known*unit.SectorsPerBit, uint64(unit.SectorsOf(unlearnt))
-	f.Mismatches = v.Sums.Mismatches
+	f, s := &d.Facts, v.Sums
+	f.HasSums, f.SumsAreCounted, f.Mismatches = true, s.Surveyed >= s.Bytes, s.Mismatches
+	f.SumsKnown, f.SumsUnlearnt = s.Known*unit.SectorsPerBit, s.Lacking*unit.SectorsPerBit+uint64(unit.SectorsOf(s.Hinted*checksum.PageBytes))
 }

@@ -7,7 +7,7 @@
 //	command ──► Keeper ◄──notes──► the keepers of the peers
 //	              ├─ gossip.Keeper, which greets the peers, and reads and writes the file in /var/lib/urbd
 //	              ├─ job ──► pacer ──► mend.Volume
-//	              └─ learner, for each disk with checksums ──► spans, here or on the Primary ──► pacer ──► mend.Volume
+//	              └─ learner, for each disk with checksums ──► pacer ──► the disk, which asks the other copies
 //
 // These rules hold:
 //

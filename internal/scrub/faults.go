@@ -148,19 +148,21 @@ func (b *faultBook) close(loaded <-chan struct{}) {
 	}
 }
 
-// countFaults adds to the faults of our disk of a volume. It does not block, and the caller does not hold k.mu.
-func (k *Keeper) countFaults(volume uint32, more Faults) {
+// countMend adds to the faults of our disk of a volume. It does not block, and the caller does not hold k.mu.
+func (k *Keeper) countMend(volume uint32, more Faults) {
 	view := k.lastView()
 	v, _ := view.volume(volume)
 	k.faults.add(v, more)
 }
 
-// CountDamagedSums notes that so many blocks of the checksums on our disk of a volume were found damaged.
-func (k *Keeper) CountDamagedSums(volume uint32, blocks uint64) {
-	k.log.Warn().EmbedObject(logbook.Shown).Uint32("volume", volume).Uint64("blocks", blocks).Msg("the disk has damaged some of its checksums, which are learnt again")
+// CountFaults adds to the faults of our disk of a volume.
+func (k *Keeper) CountFaults(volume uint32, more Faults) {
+	if more.DamagedSums > 0 {
+		k.log.Warn().EmbedObject(logbook.Shown).Uint32("volume", volume).Uint64("blocks", more.DamagedSums).Msg("the disk has damaged some of its checksums, which are learnt again")
+	}
 	view := k.res.View() // The disk may have been attached since the last step.
 	v, _ := view.volume(volume)
-	k.faults.add(v, Faults{DamagedSums: blocks})
+	k.faults.add(v, more)
 }
 
 // Faults returns those of our disk of a volume.

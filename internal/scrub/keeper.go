@@ -51,7 +51,7 @@ type Keeper struct {
 // NewKeeper returns a keeper that does nothing until Run is called.
 func NewKeeper(res Resource, home *kept.Home, turn Turn, log zerolog.Logger) *Keeper {
 	k := &Keeper{res: res, log: log, many: manyBlocks, mends: newMends(), faults: faultBook{home: home, log: log, volumes: map[uint32]diskFaults{}},
-		learning: learning{turn: turn, pacer: &pacer{latencies: res.Latencies}, learners: map[uint32]*learner{}, spans: map[peerDisk]*askedSpan{}},
+		learning: learning{turn: turn, pacer: &pacer{latencies: res.Latencies}, learners: map[uint32]*learner{}},
 		pieces:   make(chan Piece, mostPieces), stamps: gossip.Stamps{}, early: map[uint8]*control.Scrub{}}
 	k.Keeper = gossip.New[Note, control.Scrubs](gossip.Record[Note]{Name: "the record of the scrubs", Home: home, Row: kept.ScrubRecord,
 		Log: log, Lock: &k.mu, Send: res.Send, Step: k.step, Load: func(read func(any) error) {
@@ -66,9 +66,6 @@ func (k *Keeper) Take(from uint8, n Note) {
 	k.takeBlockNote(from, n)
 	k.takeMendNote(n)
 	k.mu.Lock()
-	if n.Span != nil {
-		k.takeSpan(from, *n.Span)
-	}
 	n.Scrubs = withoutAbsurd(n.Scrubs)
 	merge(&k.known, control.Scrubs{Since: n.Since, Latest: n.Latest, Errand: n.Errand})
 	// A complete scrub comes in a note of its own, and waits until a latest one is known that is not older.
@@ -142,7 +139,6 @@ func (k *Keeper) shelve(record fileRecord) {
 	defer k.mu.Unlock()
 	k.shelved, k.isLoaded = fileRecord{Stamps: record.Stamps}, true
 	merge(&k.shelved.Scrubs, record.Scrubs)
-	k.learning.stored = record.Latest
 }
 
 // followData applies rule 5. A node without a disk must not bring its record to new data of the same name.

@@ -2,64 +2,95 @@ package scrub
 
 import (
 	"context"
-	"errors"
 	"math/bits"
-	"slices"
 	"sync"
 	"time"
 
-	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/internal/pause"
+	"github.com/urbd/urbd/internal/scrub/mend"
 	"github.com/urbd/urbd/replication/checksum"
+	"github.com/urbd/urbd/replication/look"
+	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file has a disk learn the checksums that it has lost by a crash, or has never had. The disk itself marks the regions
-// that lack some, so nothing is stored here, and the work goes on after any restart. span.go compares the copies.
+// This file has a disk learn the checksums that it lacks, after a crash or a write of a part of a block. The disk knows which
+// pages those are, and asks the other copies itself. So nothing is stored here, and the learner only chooses the time.
 
 const (
+	// learnAfter leaves the disks to a fail-over, and to the services that start after it.
+	learnAfter = 3 * time.Second
+	// roundEvery keeps the learner from chasing a block that is written again and again.
+	roundEvery = 30 * time.Second
 	// surveyRest says how much longer than the read of a region's index a survey rests after it.
 	surveyRest = 4
-	// learnAfter leaves the disks to a fail-over, and to the services that start after it.
-	learnAfter           = 3 * time.Second
-	longestLearningPause = 10 * time.Minute
-	askAgainAfter        = 5 * time.Second
+
+	// A page whose copies differ, or about which no peer can be asked, is tried again after pauses that grow up to these.
+	longestDisputePause = 10 * time.Minute
+	longestLonePause    = 24 * time.Hour
 )
 
 // Sums says that our disk of a volume stores checksums. Without Bytes it does not.
 type Sums struct {
-	Life  uint64 // It is another number whenever the disk begins anew with them.
+	Life  uint64 // It is another number whenever the disk begins anew with them, or has moved them.
 	Bytes uint64 // The size of the data that can have them.
 }
 
+// Turn lets the resources of a daemon learn one page at a time. They may share their disks, and have all crashed together.
+type Turn chan struct{}
+
+// NewTurn returns the Turn of a daemon.
+func NewTurn() Turn { return make(Turn, 1) }
+
 // learning is what a keeper has for the learning of checksums.
 type learning struct {
-	turn  Turn
-	pacer *pacer
-	tasks sync.WaitGroup
-
-	// Keeper.mu guards these.
-	learners map[uint32]*learner     // By volume.
-	spans    map[peerDisk]*askedSpan // What peers have asked for.
-	changed  chan struct{}           // It is closed when the keeper has a new view or record. It is nil while nobody waits.
-	stored   *control.Scrub          // The latest scrub of the daemon before this one, or nil.
+	turn     Turn
+	pacer    *pacer
+	tasks    sync.WaitGroup
+	learners map[uint32]*learner // By volume. Keeper.mu guards it.
 }
 
-// learner surveys one disk, and then has its lacking regions learnt one after the other.
+// chance is all that decides whether a page can be learnt or mended.
+type chance struct {
+	good, primaries uint32
+	bytes           uint64
+	canAsk          bool // Another good disk is in reach, and its node answers questions about checksums.
+}
+
+func chanceOf(view *View, v Volume) chance {
+	return chance{v.Good, view.Primaries, v.Bytes, v.Good&nodeSet(view.Self) != 0 && v.Good&view.Able&^view.Older != 0}
+}
+
+// pageSet has a bit for each page, by the first byte of its region.
+type pageSet map[uint64]uint64
+
+func placeOfPage(at uint64) (region, bit uint64) {
+	return at - at%checksum.RegionBytes, 1 << (at % checksum.RegionBytes / checksum.PageBytes)
+}
+
+func (s pageSet) has(at uint64) bool { region, bit := placeOfPage(at); return s[region]&bit != 0 }
+
+func (s pageSet) add(at uint64) { region, bit := placeOfPage(at); s[region] |= bit }
+
+// learner goes over the pages of one disk in rounds.
 type learner struct {
 	k      *Keeper
 	volume uint32
 	sums   Sums
-	begun  int64
-	missed *control.Scrub // The latest scrub when the learner began, or nil.
 	cancel context.CancelFunc
-	ends   chan Span // The answers of the node that compares.
+	due    chan struct{} // The disk lacks something new, or the chance has changed.
+	latest chance        // Keeper.mu guards it.
 
-	// Keeper.mu guards these.
-	lacking    []uint64 // The offsets of the regions that are left.
-	isSurveyed bool
+	// These belong to the learner's goroutine.
+	chance   chance          // That of the last round.
+	tried    pageSet         // The pages that were left since the last retry.
+	compared pageSet         // The pages that were compared since then.
+	suspects map[uint64]bool // The pages that have yet to be compared.
+	retryAt  time.Time
+	pause    time.Duration // The one before retryAt.
+	workedAt time.Time     // When the last round began that had a page to learn.
 }
 
-// steerLearning gives each disk with checksums its learner, and begins to compare the spans that peers have asked for.
+// steerLearning gives each disk with checksums its learner, and tells it of changes.
 func (k *Keeper) steerLearning(ctx context.Context, view *View) {
 	l := &k.learning
 	l.pacer.takeRates(view)
@@ -72,58 +103,82 @@ func (k *Keeper) steerLearning(ctx context.Context, view *View) {
 		}
 	}
 	for _, v := range view.Volumes {
-		if v.Sums.Bytes > 0 && l.learners[v.Number] == nil {
+		switch s, now := l.learners[v.Number], chanceOf(view, v); {
+		case s == nil && v.Sums.Bytes > 0:
 			ctx, cancel := context.WithCancel(ctx)
-			s := &learner{k: k, volume: v.Number, sums: v.Sums, begun: time.Now().Unix(), missed: k.known.Latest, cancel: cancel, ends: make(chan Span, 1)}
+			s := &learner{k: k, volume: v.Number, sums: v.Sums, cancel: cancel, due: make(chan struct{}, 1), latest: now, suspects: map[uint64]bool{}}
 			l.learners[v.Number] = s
 			l.tasks.Go(func() { s.run(ctx) })
+		case s != nil && s.latest != now:
+			s.latest = now
+			s.wake()
 		}
-	}
-	k.beginSpans(ctx)
-	if l.changed != nil {
-		close(l.changed)
-		l.changed = nil
 	}
 }
 
-// Unlearnt returns the size of the regions of a volume in which our disk is known to lack checksums, and whether
-// all regions have been surveyed.
-func (k *Keeper) Unlearnt(volume uint32) (bytes uint64, isSurveyed bool) {
+// SumsLack says that our disk of a volume has begun to lack checksums. It does not block.
+func (k *Keeper) SumsLack(volume uint32) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	v, _ := k.view.volume(volume)
-	if s := k.learning.learners[volume]; s != nil {
-		isSurveyed = s.isSurveyed
-		for _, at := range s.lacking {
-			bytes += min(v.Bytes-min(at, v.Bytes), checksum.RegionBytes)
-		}
+	if s := k.learning.learners[volume]; s != nil { // A learner that begins later surveys the disk anyway.
+		s.wake()
 	}
-	return bytes, isSurveyed
+}
+
+func (s *learner) wake() {
+	select {
+	case s.due <- struct{}{}:
+	default:
+	}
+}
+
+func (s *learner) latestChance() chance {
+	s.k.mu.Lock()
+	defer s.k.mu.Unlock()
+	return s.latest
 }
 
 func (s *learner) run(ctx context.Context) {
-	regions, err := s.survey(ctx)
-	if err == nil && len(regions) > 0 {
-		if err = pause.For(ctx, learnAfter); err == nil {
-			err = s.learnAll(ctx, regions)
+	pages, err := s.survey(ctx) // This one completes the figures of health.
+	for isLeft := err != nil || len(pages) > 0; s.awaitRound(ctx, isLeft) == nil; {
+		if isLeft, err = s.round(ctx); err != nil && ctx.Err() == nil {
+			s.k.log.Debug().Err(err).Uint32("volume", s.volume).Msg("checksums are not learnt yet")
 		}
-	}
-	if err != nil && ctx.Err() == nil { // The disk has gone, or has stopped its checksums.
-		s.k.log.Debug().Err(err).Uint32("volume", s.volume).Msg("the learning of checksums has ended early")
 	}
 }
 
-// survey returns the regions that lack checksums. It also completes the disk's count of those that it knows.
-func (s *learner) survey(ctx context.Context) (lacking []uint64, _ error) {
+// awaitRound returns when the next round is due. It sets no timer until something lacks. A disk does not tell of further
+// blocks in a region that lacks some, so the rounds go on while anything is left.
+func (s *learner) awaitRound(ctx context.Context, isLeft bool) error {
+	if !isLeft {
+		select {
+		case <-s.due:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	for s.latestChance() == s.chance && time.Until(s.workedAt.Add(roundEvery)) > learnAfter {
+		select {
+		case <-s.due:
+		case <-time.After(time.Until(s.workedAt.Add(roundEvery - learnAfter))):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return pause.For(ctx, learnAfter)
+}
+
+// survey returns the offsets of the pages that lack checksums.
+func (s *learner) survey(ctx context.Context) (pages []uint64, _ error) {
 	var owed time.Duration
-	for at := uint64(0); at < s.sums.Bytes; at += checksum.RegionBytes {
+	for at := uint64(0); at < s.sums.Bytes; {
 		begun := time.Now()
-		lacks, err := s.k.res.AskSums(ctx, s.volume, checksum.Survey, at)
+		found, err := s.k.res.AskSums(ctx, s.volume, checksum.Survey, at)
 		if err != nil {
 			return nil, err
 		}
-		if lacks {
-			lacking = append(lacking, at)
+		for left := found.Pages; left != 0; left &= left - 1 {
+			pages = append(pages, at+uint64(bits.TrailingZeros64(left))*checksum.PageBytes)
 		}
 		if owed += surveyRest * min(time.Since(begun), time.Second); owed >= firstPause {
 			if err := pause.For(ctx, owed); err != nil {
@@ -131,156 +186,110 @@ func (s *learner) survey(ctx context.Context) (lacking []uint64, _ error) {
 			}
 			owed = 0
 		}
+		at = max(found.Next, at+checksum.RegionBytes)
 	}
-	s.setLacking(lacking)
-	return lacking, nil
+	return pages, s.k.res.NoteSumsFaults(ctx, s.volume)
 }
 
-func (s *learner) setLacking(regions []uint64) {
-	s.k.mu.Lock()
-	defer s.k.mu.Unlock()
-	s.lacking, s.isSurveyed = regions, true
+// round tries each page that is due once, and reports whether anything is left.
+func (s *learner) round(ctx context.Context) (isLeft bool, _ error) {
+	select {
+	case <-s.due: // The survey sees what that was for.
+	default:
+	}
+	begun := time.Now()
+	s.considerRetry(begun)
+	pages, err := s.survey(ctx)
+	if err == nil && len(pages)+len(s.suspects) == 0 {
+		s.pause, s.retryAt = 0, time.Time{}
+		return false, nil
+	}
+	s.workedAt = begun
+	for _, at := range pages {
+		if err != nil || !s.chance.canAsk && s.tried.has(at) {
+			continue
+		}
+		err = s.learn(ctx, at)
+	}
+	for at := range s.suspects {
+		if err == nil {
+			err = s.compare(ctx, at)
+		}
+	}
+	if err == nil { // A write during the round may have gone untold.
+		pages, err = s.survey(ctx)
+	}
+	return err != nil || len(pages)+len(s.suspects) > 0, err
 }
 
-func (s *learner) learnAll(ctx context.Context, regions []uint64) error {
-	c, err := s.awaitChance(ctx)
-	if regions = slices.DeleteFunc(slices.Clone(regions), func(at uint64) bool { return at >= c.bytes }); err != nil || len(regions) == 0 {
-		return err // A disk may be larger than its volume.
+// considerRetry forgets which pages were tried, if the chance has changed or their pause is over.
+func (s *learner) considerRetry(now time.Time) {
+	if c := s.latestChance(); c != s.chance {
+		s.chance, s.pause = c, 0
+	} else if now.Before(s.retryAt) {
+		return
 	}
-	s.k.log.Info().Uint32("volume", s.volume).Int("regions", len(regions)).Msg("checksums are being learnt")
-	for i, region := range regions {
-		for at := region; at < region+checksum.RegionBytes; at += spanBytes {
-			if err := s.learn(ctx, at); err != nil {
-				return err
-			}
-		}
-		for at := region; at < min(region+checksum.RegionBytes, s.sums.Bytes); at += checksum.PageBytes {
-			if _, err := s.k.res.AskSums(ctx, s.volume, checksum.Relearn, at); err != nil {
-				return err
-			}
-		}
-		s.setLacking(regions[i+1:])
+	longest := longestLonePause
+	if s.chance.canAsk {
+		longest = longestDisputePause
 	}
-	s.k.log.Info().Uint32("volume", s.volume).Msg("checksums are learnt")
+	s.pause = min(max(2*s.pause, roundEvery), longest)
+	s.tried, s.compared, s.retryAt = pageSet{}, pageSet{}, now.Add(s.pause)
+}
+
+func (s *learner) learn(ctx context.Context, at uint64) error {
+	var result checksum.Result
+	err := s.paced(ctx, at, func() (err error) {
+		result, err = s.k.res.AskSums(ctx, s.volume, checksum.Relearn, at)
+		return err
+	})
+	if result.Lacks {
+		s.tried.add(at)
+	}
+	// An error that leaves nothing lacking comes only once: the disk has taken a peer's checksum, which its block fails.
+	if (result.IsDisputed || result.Errno != 0) && at < s.chance.bytes && (!s.compared.has(at) || !result.Lacks) {
+		s.suspects[at] = true
+		if err == nil {
+			err = s.compare(ctx, at)
+		}
+	}
+	return err
+}
+
+// compare has the copies of a page compared by looks, which mends what can be mended, and stores a finding for the rest.
+func (s *learner) compare(ctx context.Context, at uint64) error {
+	if at < s.chance.bytes {
+		page := mend.Range{Offset: at, Bytes: uint32(min(checksum.PageBytes, s.chance.bytes-at))}
+		var failed error
+		if err := s.paced(ctx, at, func() error { failed = s.k.res.Mend(ctx, s.volume, page); return nil }); err != nil {
+			return err
+		}
+		if _, passes := whyWaiting(failed); passes {
+			return nil // The page stays a suspect.
+		}
+	}
+	s.compared.add(at)
+	delete(s.suspects, at)
 	return nil
 }
 
-// learn returns when the span at an offset has been compared, or needs that no longer.
-func (s *learner) learn(ctx context.Context, at uint64) error {
-	for delay := time.Second; ; delay = min(2*delay, longestLearningPause) {
-		c, err := s.awaitChance(ctx)
-		if err != nil || c.isScrubbed || at >= c.bytes {
-			return err
-		}
-		l := Span{Volume: s.volume, Offset: at}
-		if c.comparer == c.self {
-			err = s.k.compareSpan(ctx, l, c.self)
-		} else {
-			err = s.ask(ctx, l, c)
-		}
-		if err == nil {
-			return nil
-		}
-		s.k.log.Debug().Err(err).Uint32("volume", s.volume).Uint64("offset", at).Msg("checksums are not learnt yet")
-		if err := s.await(ctx, delay, nil, c); err != nil && ctx.Err() != nil {
-			return err
-		}
+// paced does the work for one page when applications and the other resources allow it.
+func (s *learner) paced(ctx context.Context, at uint64, work func() error) error {
+	l := &s.k.learning
+	// No rate applies, because most pages need only a block or two read.
+	if err := l.pacer.begin(ctx, s.volume, look.Request{Sector: unit.SectorsOf(at)}); err != nil {
+		return err
 	}
-}
-
-// chance says whether a span can be compared now, and by which node.
-type chance struct {
-	isOpen         bool
-	isScrubbed     bool // A whole scrub has given the disk all checksums that it could learn.
-	self, comparer uint8
-	good           uint32
-	bytes          uint64
-}
-
-// chance returns the present chance, and a channel that is closed when that may have changed.
-//
-// Learning needs a second good disk, because what a single disk reads may be rot. The only Primary compares if it knows how:
-// it sees no write in flight, it can mend, and it knows what applications suffer.
-func (s *learner) chance() (chance, <-chan struct{}) {
-	k := s.k
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	view := &k.view
-	v, _ := view.volume(s.volume)
-	self := nodeSet(view.Self)
-	c := chance{self: view.Self, comparer: view.Self, good: v.Good, bytes: v.Bytes}
-	if primary, ok := view.onlyPrimary(); ok && view.Able&nodeSet(primary) != 0 {
-		c.comparer = primary
+	err := take(ctx, l.turn)
+	begun := time.Now()
+	if err == nil {
+		err = work()
+		<-l.turn
 	}
-	last := k.known.Complete
-	c.isScrubbed = last != nil && s.isOlderThan(last) && (last.Checksums.Nodes&self != 0 || v.Disks == self)
-	isScrubbing := k.known.Latest.IsActive() && view.checkDisks() == nil && view.reaches(view.runner(k.known.Latest))
-	canCompare := v.Good&self != 0 && bits.OnesCount32(v.Good) > 1 && v.Good&^self&^view.Able == 0
-	c.isOpen = v.Bytes > 0 && (c.isScrubbed || canCompare && !isScrubbing)
-	if k.learning.changed == nil {
-		k.learning.changed = make(chan struct{})
+	l.pacer.end()
+	// The pacer sees only this node's applications. Those of another node get the disk for half of the time.
+	if err == nil && s.chance.primaries&^nodeSet(s.k.lastView().Self) != 0 {
+		err = pause.For(ctx, min(time.Since(begun), time.Second))
 	}
-	return c, k.learning.changed
-}
-
-// isOlderThan reports whether a scrub began after the learner. Times are whole seconds, and a crash may take less.
-func (s *learner) isOlderThan(scrub *control.Scrub) bool {
-	follows := func(earlier *control.Scrub) bool { return earlier == nil || scrub.ID > earlier.ID }
-	return scrub.Begun >= s.begun && follows(s.missed) && follows(s.k.learning.stored)
-}
-
-func (s *learner) awaitChance(ctx context.Context) (chance, error) {
-	for ctx.Err() == nil {
-		c, changed := s.chance()
-		if c.isOpen {
-			return c, nil
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-		}
-	}
-	return chance{}, ctx.Err()
-}
-
-var (
-	errOtherChance = errors.New("a role or a disk has changed")
-	errNoAnswer    = errors.New("the Primary has not answered")
-	errNotCompared = errors.New("the Primary could not compare the copies")
-)
-
-// await waits for some time, or for the answer about a span if one is given, but only while the chance stays the same.
-func (s *learner) await(ctx context.Context, patience time.Duration, l *Span, c chance) error {
-	for late := time.After(patience); ; {
-		now, changed := s.chance()
-		if now != c {
-			return errOtherChance
-		}
-		select {
-		case end := <-s.ends:
-			if l == nil || end.Offset != l.Offset {
-				continue
-			} else if end.End != spanIsCompared {
-				return errNotCompared
-			}
-			return nil
-		case <-changed:
-		case <-late:
-			return errNoAnswer
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-}
-
-// ask has a peer compare a span. The question is repeated, because a note may be lost.
-func (s *learner) ask(ctx context.Context, l Span, c chance) error {
-	for {
-		if err := s.k.res.Send(ctx, c.comparer, Note{Span: &l}); err != nil {
-			return err
-		}
-		if err := s.await(ctx, askAgainAfter, &l, c); !errors.Is(err, errNoAnswer) {
-			return err
-		}
-	}
+	return err
 }

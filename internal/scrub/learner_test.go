@@ -10,6 +10,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/scrub/mend"
 	"github.com/urbd/urbd/internal/scrub/scrubbed"
 	"github.com/urbd/urbd/replication/checksum"
 	"github.com/urbd/urbd/replication/look"
@@ -18,8 +19,11 @@ import (
 // fakeSums are the checksums of a disk. The byte that fills a block stands for its checksum.
 type fakeSums struct {
 	Sums
-	known   map[uint64]byte // It is nil if the disk keeps none.
-	lacking map[uint64]bool // By the offset of the region.
+	known map[uint64]byte // It is nil if the disk keeps none.
+
+	surveys, relearns int
+	compared          []mend.Range
+	isInterrupted     bool // Each comparison is.
 }
 
 func (s fakeSums) check(c look.Copy, disk map[uint64]byte, r look.Request) look.Copy {
@@ -43,112 +47,163 @@ func (s fakeSums) check(c look.Copy, disk map[uint64]byte, r look.Request) look.
 	return c
 }
 
-func (m member) AskSums(_ context.Context, _ uint32, kind checksum.Kind, offset uint64) (bool, error) {
+func (m member) AskSums(_ context.Context, _ uint32, kind checksum.Kind, offset uint64) (result checksum.Result, _ error) {
+	c := m.c
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s := &c.sums[m.self]
+	if kind == checksum.Survey {
+		s.surveys, result.Next = s.surveys+1, s.Bytes
+	} else {
+		s.relearns++
+	}
+	for at, fill := range c.disks[m.self] {
+		switch _, isKnown := s.known[at]; {
+		case isKnown || at < offset:
+		case kind == checksum.Survey && at < offset+region:
+			result.Pages |= 1 << ((at - offset) / checksum.PageBytes)
+		case kind == checksum.Survey:
+			result.Next = min(result.Next, at-at%region)
+		case at >= offset+checksum.PageBytes:
+		case c.up&^nodeSet(m.self) == 0:
+			result.Lacks = true
+		case c.disks[first(c.up&^nodeSet(m.self))][at] != fill:
+			result.Lacks, result.IsDisputed = true, true
+		default:
+			s.known[at] = fill
+		}
+	}
+	return result, nil
+}
+
+func (m member) NoteSumsFaults(context.Context, uint32) error { return nil }
+
+func (m member) Mend(_ context.Context, _ uint32, r mend.Range) error {
 	m.c.mu.Lock()
 	defer m.c.mu.Unlock()
-	if kind == checksum.Relearn {
-		delete(m.c.sums[m.self].lacking, offset)
+	s := &m.c.sums[m.self]
+	if s.compared = append(s.compared, r); s.isInterrupted {
+		return mend.ErrInterrupted
 	}
-	return m.c.sums[m.self].lacking[offset], nil
+	return nil
 }
 
 // startSums gives a disk the checksums of all its data, except for some regions.
 func (c *cluster) startSums(i uint8, lacking ...uint64) {
 	c.change(func() {
-		s := fakeSums{Sums{c.sums[i].Life + 1, c.bytes}, maps.Clone(c.disks[i]), map[uint64]bool{}}
-		for _, region := range lacking {
-			s.lacking[region] = true
-			maps.DeleteFunc(s.known, func(at uint64, _ byte) bool { return at >= region && at < region+checksum.RegionBytes })
+		s := fakeSums{Sums: Sums{c.sums[i].Life + 1, c.bytes}, known: maps.Clone(c.disks[i])}
+		for _, from := range lacking {
+			maps.DeleteFunc(s.known, func(at uint64, _ byte) bool { return at >= from && at < from+region })
 		}
 		c.sums[i] = s
 	})
 }
 
-// after lets some time pass, and returns how many blocks of a disk lack a checksum then, and how many regions are marked.
-func (c *cluster) after(d time.Duration, i uint8) (blocks, regions int) {
+// writePart takes the checksum of a block from a disk. As a Guard does, it tells of that only if none was lacking.
+func (c *cluster) writePart(i uint8, at uint64) {
+	c.mu.Lock()
+	wasLearnt := len(c.sums[i].known) == len(c.disks[i])
+	delete(c.sums[i].known, at)
+	c.mu.Unlock()
+	if wasLearnt {
+		c.keepers[i].SumsLack(0)
+	}
+}
+
+// after lets some time pass, and returns how many blocks of a disk lack a checksum then, and what the disk has been asked for.
+func (c *cluster) after(d time.Duration, i uint8) (lacking int, asked fakeSums) {
 	time.Sleep(d)
 	synctest.Wait()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return len(c.disks[i]) - len(c.sums[i].known), len(c.sums[i].lacking)
+	return len(c.disks[i]) - len(c.sums[i].known), c.sums[i]
 }
 
 const region = checksum.RegionBytes
 
-func TestNothingIsReadUnlessChecksumsAreLost(t *testing.T) {
+func TestNothingIsAskedWhileNothingLacks(t *testing.T) {
 	inCluster(t, 1<<40, mib, func(t *testing.T, c *cluster) {
 		c.startSums(0)
-		c.after(time.Hour, 0)
-		if bytes, isSurveyed := c.keepers[0].Unlearnt(0); c.lookers != 0 || bytes != 0 || !isSurveyed {
-			t.Errorf("the nodes %b have looked, and %d bytes are unlearnt", c.lookers, bytes)
+		if _, asked := c.after(time.Hour, 0); asked.surveys != 1 || asked.relearns != 0 {
+			t.Errorf("%d surveys and %d pages", asked.surveys, asked.relearns)
+		}
+		c.writePart(0, block)
+		lacking, before := c.after(learnAfter, 0)
+		if _, asked := c.after(time.Hour, 0); lacking != 0 || asked.surveys != before.surveys || asked.relearns != 1 {
+			t.Errorf("%d blocks lack, after %d surveys and %d pages", lacking, asked.surveys, asked.relearns)
 		}
 	})
 }
 
 func TestLostChecksumsAreLearntAgain(t *testing.T) {
-	for name, k := range map[string]struct{ primaries, lookers uint32 }{
-		"the Primary compares":  {1, 1},
-		"on the Primary itself": {2, 2},
-		"without a Primary":     {0, 2},
-		"beside two Primaries":  {5, 2},
-	} {
+	for _, primaries := range []uint32{0, 1, 2, 5} {
 		inCluster(t, 3*region+mib, 2*mib, func(t *testing.T, c *cluster) {
 			c.change(func() {
-				c.primaries = k.primaries
+				c.primaries = primaries
 				for _, disk := range c.disks {
 					disk[region], disk[3*region+block] = 7, 7
 				}
-				c.disks[2][5*block] = 1
 			})
 			c.startSums(1, 0, 3*region)
-			c.after(time.Second, 1)
-			if bytes, _ := c.keepers[1].Unlearnt(0); bytes != region+mib {
-				t.Errorf("%s: %d bytes are unlearnt at first", name, bytes)
-			}
-			blocks, regions := c.after(time.Minute, 1)
-			if bytes, _ := c.keepers[1].Unlearnt(0); blocks != 1 || regions != 0 || bytes != 0 || c.lookers != k.lookers || c.read > 12*mib {
-				t.Errorf("%s: %d blocks and %d regions are left, and the nodes %b have read %d bytes", name, blocks, regions, c.lookers, c.read)
-			}
-			if all := c.keepers[0].Scrubs(); all.Latest != nil || all.Complete != nil {
-				t.Errorf("%s: the learning counts as a scrub: %+v", name, all)
+			if lacking, asked := c.after(time.Minute, 1); lacking != 0 || asked.relearns != 2 || c.lookers != 0 {
+				t.Errorf("Primaries %b: %d blocks lack after %d pages, and the nodes %b have looked", primaries, lacking, asked.relearns, c.lookers)
 			}
 		})
 	}
 }
 
-func TestLearningWaitsForASecondDiskAndOutlastsRestarts(t *testing.T) {
-	inCluster(t, 16*mib, 16*mib, func(t *testing.T, c *cluster) {
-		c.shutDown(0)
-		c.shutDown(2)
-		c.startSums(1, 0)
-		if blocks, _ := c.after(time.Hour, 1); blocks != 16*mib/block || c.lookers != 0 {
-			t.Fatalf("a disk that is alone lacks only %d checksums", blocks)
+func TestAHotBlockIsNotChased(t *testing.T) {
+	inCluster(t, mib, mib, func(t *testing.T, c *cluster) {
+		c.startSums(0)
+		for range 600 {
+			c.after(time.Second, 0)
+			c.writePart(0, 0)
 		}
-		c.boot(0)
-		c.change(func() { c.primaries, c.rate = 1, mib })
-		for _, node := range []uint8{0, 1} {
-			if blocks, _ := c.after(askAgainAfter+3*time.Second, 1); blocks == 0 || blocks == 16*mib/block {
-				t.Fatalf("at 1 MiB/s, %d checksums are lacking", blocks)
-			}
-			c.shutDown(node)
-			c.boot(node)
-			c.change(func() { c.primaries = 1 })
-		}
-		if blocks, regions := c.after(time.Minute, 1); blocks+regions != 0 {
-			t.Errorf("%d blocks and %d regions are left", blocks, regions)
+		if lacking, asked := c.after(roundEvery, 0); lacking != 0 || asked.relearns > 21 {
+			t.Errorf("%d blocks lack after %d pages", lacking, asked.relearns)
 		}
 	})
 }
 
-func TestAScrubReplacesTheLearning(t *testing.T) {
-	inCluster(t, 8*mib, 8*mib, func(t *testing.T, c *cluster) {
+func TestALoneDiskTriesRarelyAndAtOnceWhenAPeerComes(t *testing.T) {
+	inCluster(t, mib, mib, func(t *testing.T, c *cluster) {
+		c.shutDown(0)
+		c.shutDown(2)
 		c.startSums(1, 0)
-		c.after(time.Millisecond, 1)
-		c.begin(2, control.ScrubOptions{})
-		s := c.await(2, slotComplete, control.ScrubFinished)
-		blocks, regions := c.after(time.Minute, 1)
-		if blocks+regions != 0 || s.Checksums != (control.ScrubChecksums{Nodes: 2, Learnt: 8 * mib}) || c.read != 16*mib {
-			t.Errorf("%d blocks and %d regions are left after %d bytes and %+v", blocks, regions, c.read, s)
+		if lacking, asked := c.after(8*time.Hour, 1); lacking != mib/block || asked.relearns < 2 || asked.relearns > 11 {
+			t.Fatalf("%d blocks lack after %d pages", lacking, asked.relearns)
+		}
+		c.boot(0)
+		if lacking, _ := c.after(learnAfter+time.Second, 1); lacking != 0 {
+			t.Errorf("%d blocks lack", lacking)
+		}
+	})
+}
+
+func TestADisputeIsComparedAndDelaysNoOtherBlock(t *testing.T) {
+	inCluster(t, 6*mib, 6*mib, func(t *testing.T, c *cluster) {
+		c.change(func() { c.disks[1][5*mib] = 1 })
+		c.startSums(1, 0)
+		lacking, asked := c.after(time.Hour, 1)
+		if n := len(asked.compared); lacking != 1 || n < 2 || n > 12 || asked.compared[0] != (mend.Range{Offset: 4 * mib, Bytes: 2 * mib}) {
+			t.Fatalf("%d blocks lack, and compared are %v", lacking, asked.compared)
+		}
+		c.writePart(1, 5*mib+block)
+		if lacking, _ := c.after(time.Minute, 1); lacking != 1 {
+			t.Errorf("%d blocks lack", lacking)
+		}
+	})
+}
+
+func TestAnInterruptedComparisonIsRepeated(t *testing.T) {
+	inCluster(t, mib, mib, func(t *testing.T, c *cluster) {
+		c.change(func() { c.disks[1][0] = 1 })
+		c.startSums(1, 0)
+		c.change(func() { c.sums[1].isInterrupted = true })
+		_, before := c.after(learnAfter+time.Second, 1)
+		c.change(func() { c.sums[1].isInterrupted, c.sums[1].known[0] = false, 7 })
+		if _, asked := c.after(time.Hour, 1); len(before.compared) == 0 || len(asked.compared) != len(before.compared)+1 {
+			t.Errorf("compared are %v, and then %v", before.compared, asked.compared)
 		}
 	})
 }
@@ -176,25 +231,4 @@ func TestRotIsMendedAndSavedApartFromARepair(t *testing.T) {
 			t.Errorf("after the undo of the day the disks have %v", c.at(0))
 		}
 	})
-}
-
-// A scrub from before the loss of the checksums spares no span, although it began in the same second.
-func TestAnEarlierScrubReplacesNothing(t *testing.T) {
-	const now = 1000
-	earlier, later := &control.Scrub{ID: now, Begun: now}, &control.Scrub{ID: now + 1, Begun: now}
-	for why, s := range map[string]*learner{
-		"a new disk":   {k: &Keeper{}, begun: now, missed: earlier},
-		"a new daemon": {k: &Keeper{learning: learning{stored: earlier}}, begun: now},
-	} {
-		if s.isOlderThan(earlier) || !s.isOlderThan(later) {
-			t.Errorf("after %s the earlier scrub counts: %v, and the later one: %v", why, s.isOlderThan(earlier), s.isOlderThan(later))
-		}
-	}
-}
-
-func TestASpanTravelsAsIn05(t *testing.T) {
-	const want = `{"lesson":{"volume":1,"offset":67108864,"end":"given"}}`
-	if got := string(encode(Note{Span: &Span{Volume: 1, Offset: spanBytes, End: spanIsCompared}})); got != want {
-		t.Errorf("the note is %s, want %s", got, want)
-	}
 }

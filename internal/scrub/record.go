@@ -14,8 +14,6 @@ import (
 // Note is what a keeper tells a peer. It has at most one scrub.
 type Note struct {
 	control.Scrubs
-	// Span is about the learning of checksums.
-	Span *Span `json:"lesson,omitempty"` // 0.5 knows it by this key.
 	// These two name a volume in which a block of the receiver's disk was mended, because it was wrong or unreadable.
 	MendedRot        *uint32 `json:"mended-rot,omitempty"`
 	MendedUnreadable *uint32 `json:"mended-unreadable,omitempty"`

@@ -118,10 +118,10 @@ func (k *Keeper) mend(ctx context.Context, volume uint32, copies mend.Volume, b 
 // takeMendNote counts a block of our disk that was mended. It does not block.
 func (k *Keeper) takeMendNote(n Note) {
 	if n.MendedRot != nil {
-		k.countFaults(*n.MendedRot, Faults{Rotten: 1})
+		k.countMend(*n.MendedRot, Faults{Rotten: 1})
 	}
 	if n.MendedUnreadable != nil {
-		k.countFaults(*n.MendedUnreadable, Faults{Unreadable: 1})
+		k.countMend(*n.MendedUnreadable, Faults{Unreadable: 1})
 	}
 }
 

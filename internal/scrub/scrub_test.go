@@ -303,7 +303,7 @@ func TestKeepTakesARange(t *testing.T) {
 func TestFaultsOutlastARebootAndEndWithTheDisk(t *testing.T) {
 	inCluster(t, mib, mib, func(t *testing.T, c *cluster) {
 		for want := uint64(1); want <= 2; want++ {
-			c.keepers[1].CountDamagedSums(0, 1)
+			c.keepers[1].CountFaults(0, Faults{DamagedSums: 1})
 			c.shutDown(1)
 			c.boot(1)
 			if synctest.Wait(); c.keepers[1].Faults(0).DamagedSums != want {

@@ -24,8 +24,12 @@ type Resource interface {
 	BlockOnDisk(volume uint32, offset uint64) ([]byte, error)
 	// Latencies counts the requests that applications on this node have had answered.
 	Latencies(ctx context.Context) (Latencies, error)
-	// AskSums carries out a Survey or a Learnt for the region at an offset of our disk, and returns whether it lacks checksums.
-	AskSums(ctx context.Context, volume uint32, kind checksum.Kind, offset uint64) (lacks bool, _ error)
+	// AskSums carries out a Survey of the region, or a Relearn of the page, at an offset of our disk.
+	AskSums(ctx context.Context, volume uint32, kind checksum.Kind, offset uint64) (checksum.Result, error)
+	// NoteSumsFaults gives Keeper.CountFaults what the checksums of our disk have newly met.
+	NoteSumsFaults(ctx context.Context, volume uint32) error
+	// Mend compares a range, has the Primary mend what needs no administrator, and has a finding stored for the rest.
+	Mend(ctx context.Context, volume uint32, r mend.Range) error
 	Send(ctx context.Context, node uint8, n Note) error
 }
 

@@ -142,7 +142,7 @@ func TestResyncAfterCrashInACluster(t *testing.T) {
 }
 
 // With checksums the survivor's rot is not copied. The crashed node's own copies fit the survivor's checksums, so the resync
-// ends, and mends the survivor. That holds for a bad sector too. The crashed node's rot has no checksum, and is saved.
+// ends, and mends the survivor. That holds for a bad sector too. Nor is the rot of the crashed node copied, when that is the source.
 func TestResyncAfterCrashWithChecksums(t *testing.T) {
 	c := native.New(t, native.Options{DiskMB: 16, Checksums: true, Faults: true})
 	alpha, beta := c.Nodes[0], c.Nodes[1]
@@ -171,6 +171,5 @@ func TestResyncAfterCrashWithChecksums(t *testing.T) {
 	crash(c, alpha)
 	put(t, alpha.Disk(0), rotten(2), 2*mib)
 	returnAsSource(t, c, 0, pattern(0, block))
-	scrub(t, beta, awaitSaved(t, beta, 2*mib), 0)
 	diskHas(t, 0, pattern(0, 4*mib), alpha, beta)
 }

@@ -1,0 +1,402 @@
+package e2e
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/internal/health"
+	"github.com/urbd/urbd/replication/checksum"
+	"github.com/urbd/urbd/replication/md"
+	"github.com/urbd/urbd/replication/md/mdfile"
+	"github.com/urbd/urbd/scripts/lab"
+	"github.com/urbd/urbd/scripts/test/native"
+)
+
+// These tests let blocks rot whose checksums a crash, a partial write or damage has put in doubt.
+
+const filled = 8 * mib
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// storedPair returns a pair whose disks have stored the checksums of the pattern. alpha is Primary, and has written since.
+func storedPair(t *testing.T, o native.Options) (c *native.Cluster, alpha, beta *native.Node) {
+	o.DiskMB, o.Checksums = 20, true
+	c = native.New(t, o)
+	fill(t, c, filled/mib).Close()
+	down(c)
+	up(t, c)
+	write(t, c, 0, 0, pattern(0, block))
+	return c, c.Nodes[0], c.Nodes[1]
+}
+
+func down(c *native.Cluster) {
+	for _, n := range c.Nodes {
+		n.Run("urbdadm", "down", r0)
+	}
+}
+
+func up(t *testing.T, c *native.Cluster) {
+	t.Helper()
+	c.Each(func(n *native.Node) { n.Run("urbdadm", "up", r0) })
+	c.InSync()
+	promote(t, c.Nodes[0])
+}
+
+// cutPower ends all nodes at once, and starts their daemons again after meanwhile. The resource is down then.
+func cutPower(c *native.Cluster, meanwhile func()) {
+	for _, n := range c.Nodes {
+		n.Daemon().Signal(unix.SIGSTOP)
+	}
+	for _, n := range c.Nodes {
+		n.Kill()
+		n.Shell("rm -r /run/urbd/res")
+	}
+	meanwhile()
+	c.Each((*native.Node).Boot)
+}
+
+// serves checks what an application reads on node i.
+func serves(t *testing.T, c *native.Cluster, i int, at int64, want []byte) {
+	t.Helper()
+	volume, got := open(t, c, i), make([]byte, len(want))
+	defer volume.Close()
+	if err := volume.Do(native.Read, 0, at, got); err != nil || !bytes.Equal(got, want) {
+		t.Fatalf("%s serves %x… at offset %d, and not %x… (%v)\n%s", c.Nodes[i].Name, got[:4], at, want[:4], err, c.Nodes[i].Daemon().Log())
+	}
+}
+
+func awaitOnAllDisks(t *testing.T, c *native.Cluster, at int64, want []byte) {
+	t.Helper()
+	for _, n := range c.WithDisk() {
+		lab.Eventually(t, patience, "the disk of "+n.Name+" has the right data", func() error { return compareDisk(n, at, want) })
+	}
+}
+
+// awaitFinding waits until the health of a node has a finding of some kind that says a text.
+func awaitFinding(t *testing.T, n *native.Node, kind health.Kind, says string) (found health.Finding) {
+	t.Helper()
+	lab.Eventually(t, patience, n.Name+" finds "+string(kind), func() error {
+		report, text, err := n.Health()
+		for _, r := range report.Resources {
+			for _, found = range r.Findings {
+				if found.Kind == kind && strings.Contains(found.Reason+found.Next, says) {
+					return nil
+				}
+			}
+		}
+		return fmt.Errorf("no finding says %q (%v): %s", says, err, text)
+	})
+	return found
+}
+
+func awaitHealthy(t *testing.T, c *native.Cluster) {
+	t.Helper()
+	for _, n := range c.Nodes {
+		lab.Eventually(t, patience, n.Name+" is healthy", func() error {
+			if isHealthy, text, err := n.IsHealthy(); !isHealthy {
+				return fmt.Errorf("%s (%v)", text, err)
+			}
+			return nil
+		})
+	}
+}
+
+// advisedScrub returns the arguments of the scrub with a range that a finding advises.
+func advisedScrub(t *testing.T, f health.Finding) string {
+	t.Helper()
+	match := regexp.MustCompile(`'urbdadm scrub ([^']*--offset[^']*)'`).FindStringSubmatch(f.Next)
+	if match == nil {
+		t.Fatalf("no range is advised: %s", f.Next)
+	}
+	return match[1]
+}
+
+func TestACrashOfThePrimarysDaemonSpreadsNoRot(t *testing.T) {
+	c := native.New(t, native.Options{DiskMB: 20, Checksums: true})
+	alpha, beta := c.Nodes[0], c.Nodes[1]
+	fill(t, c, 2).Close()
+	put(t, alpha.Disk(0), rotten(1), mib)
+	alpha.Kill()
+	alpha.Boot()
+	alpha.AwaitTakeOver()
+	c.InSync()
+	diskHas(t, 0, pattern(0, 2*mib), beta)
+	serves(t, c, 0, mib, pattern(mib, block))
+	awaitOnAllDisks(t, c, 0, pattern(0, 2*mib))
+}
+
+// Each disk has a rotten block inside the extent of the activity log, and one outside.
+func TestAPowerCutOfAllNodesSpreadsNoRot(t *testing.T) {
+	c, alpha, beta := storedPair(t, native.Options{})
+	cutPower(c, func() {
+		put(t, alpha.Disk(0), rotten(1), mib, 6*mib)
+		put(t, beta.Disk(0), rotten(2), 2*mib, 7*mib)
+	})
+	up(t, c)
+	serves(t, c, 0, mib, pattern(mib, block))
+	awaitOnAllDisks(t, c, 0, pattern(0, filled)) // Nobody has read the other three.
+	awaitHealthy(t, c)
+	c.Each(func(n *native.Node) { awaitChecksums(t, n, "all are learnt", covers(filled)) })
+}
+
+func TestRotOutsideTheLogIsNotServedAfterACrash(t *testing.T) {
+	c, alpha, _ := storedPair(t, native.Options{})
+	crash(c, alpha)
+	put(t, alpha.Disk(0), rotten(1), 6*mib)
+	alpha.Boot()
+	up(t, c)
+	serves(t, c, 0, 6*mib, pattern(6*mib, block))
+	awaitOnAllDisks(t, c, 0, pattern(0, filled))
+	awaitChecksums(t, alpha, "the block counts as mended", func(c *health.Checksums) bool { return c.Mended == 1 && covers(filled)(c) })
+}
+
+// The copy of beta fits its checksum, and alpha has lost its own. But alpha has answered a write that beta has never got.
+func TestAnOlderCopyLosesAlthoughItFits(t *testing.T) {
+	newer := rotten(9)
+	expectNewer := func(t *testing.T, c *native.Cluster) {
+		t.Helper()
+		serves(t, c, 0, mib, newer)
+		c.Each(func(n *native.Node) { awaitChecksums(t, n, "all are learnt", covers(filled)) })
+		diskHas(t, mib, newer, c.Nodes...)
+		awaitHealthy(t, c)
+	}
+	t.Run("protocol A", func(t *testing.T) {
+		c, _, beta := storedPair(t, native.Options{Protocol: "A", NoTimeouts: true})
+		beta.Daemon().Signal(unix.SIGSTOP)
+		write(t, c, 0, mib, newer)
+		cutPower(c, func() { diskHas(t, mib, pattern(mib, block), beta) })
+		up(t, c)
+		expectNewer(t, c)
+	})
+	t.Run("gone on alone", func(t *testing.T) {
+		c, alpha, beta := storedPair(t, native.Options{})
+		beta.Run("urbdadm", "disconnect", r0)
+		write(t, c, 0, mib, newer)
+		alpha.Kill()
+		alpha.Boot()
+		alpha.AwaitTakeOver()
+		beta.Run("urbdadm", "connect", r0)
+		c.InSync()
+		expectNewer(t, c)
+	})
+}
+
+func TestOneBadSectorStallsNoResync(t *testing.T) {
+	t.Run("power cut", func(t *testing.T) {
+		c, alpha, _ := storedPair(t, native.Options{Faults: true})
+		volume := open(t, c, 0)
+		must(t, volume.Do(native.Write, native.FUA, 2*mib, rotten(9))) // No disk stores its checksum.
+		volume.Close()
+		cutPower(c, func() { must(t, alpha.Disk(0).Fault().Spoil(mib, 2*mib)) })
+		up(t, c)
+		serves(t, c, 0, mib, pattern(mib, block))
+		serves(t, c, 0, 2*mib, rotten(9))
+	})
+	t.Run("never written", func(t *testing.T) { // The survivor has the bad sector.
+		c, alpha, beta := storedPair(t, native.Options{Faults: true})
+		write(t, c, 0, filled, rotten(9))
+		crash(c, alpha)
+		must(t, beta.Disk(0).Fault().Spoil(filled+mib))
+		beta.Run("urbdadm", "primary", "--force", r0)
+		alpha.Boot()
+		alpha.Run("urbdadm", "up", r0)
+		c.InSync()
+		serves(t, c, 1, filled+mib, make([]byte, block))
+	})
+}
+
+// The source cannot read a block that it has written alone. Only an administrator may take the target's older copy.
+func TestTheTargetsCopyIsAdvisedBeforeZeroes(t *testing.T) {
+	c, alpha, beta := storedPair(t, native.Options{Faults: true})
+	beta.Run("urbdadm", "disconnect", r0)
+	write(t, c, 0, mib, rotten(9))
+	must(t, alpha.Disk(0).Fault().Spoil(mib+512))
+	beta.Run("urbdadm", "connect", r0)
+	f := awaitFinding(t, alpha, health.BadSector, "cannot end without that block")
+	if strings.Index(f.Next, "--keep beta") > strings.Index(f.Next, "--give-up") {
+		t.Errorf("zeroes come first: %s", f.Next)
+	}
+	scrub(t, alpha, advisedScrub(t, f), 0, "mended: 1 block")
+	c.InSync()
+	want := rotten(9)
+	copy(want[512:1024], pattern(mib, block)) // The sectors that the source can read stay.
+	serves(t, c, 0, mib, want)
+	diskHas(t, mib, want, alpha, beta)
+}
+
+// A block rots and is then written in part, so that no disk has a checksum of it.
+func TestADisputeIsAStoredFinding(t *testing.T) {
+	c, alpha, beta := storedPair(t, native.Options{})
+	put(t, alpha.Disk(0), rotten(1)[:512], 2*mib+512)
+	put(t, beta.Disk(0), rotten(2)[:512], 3*mib+512, 5*mib+512)
+	for _, at := range []int64{2 * mib, 3 * mib, 5 * mib} {
+		write(t, c, 0, at, pattern(at, 512))
+	}
+	c.Each(func(n *native.Node) { awaitFinding(t, n, health.BlocksDiffer, "12 KiB of r0/0 differ") })
+
+	down(c)
+	for _, n := range c.Nodes { // Each knows it without the other.
+		n.Restart()
+		n.Run("urbdadm", "up", r0)
+		awaitFinding(t, n, health.BlocksDiffer, "12 KiB of r0/0 differ")
+		n.Run("urbdadm", "down", r0)
+	}
+	c.Each(func(n *native.Node) { n.Run("urbdadm", "up", r0) })
+	c.Each(func(n *native.Node) { n.Await("its peer", (*native.Status).Met) })
+	promote(t, alpha)
+	for _, choice := range []struct{ offset, node string }{{"2097152", "beta"}, {"3145728", "alpha"}} {
+		advice := advisedScrub(t, awaitFinding(t, beta, health.BlocksDiffer, "--offset "+choice.offset))
+		scrub(t, beta, strings.Replace(advice, "NODE", choice.node, 1), 0, "repaired: 1 block")
+	}
+	c.Each(func(n *native.Node) { awaitFinding(t, n, health.BlocksDiffer, "4 KiB of r0/0 differ") })
+	write(t, c, 0, 5*mib, pattern(5*mib, block))
+	awaitHealthy(t, c)
+	diskHas(t, 0, pattern(0, filled), alpha, beta)
+	scrub(t, alpha, "r0 --undo", 0, "undone: 1 block")
+	diskHas(t, 3*mib+512, rotten(2)[:512], alpha, beta)
+}
+
+func TestRotIsMendedAfterAllDisksHaveForgotten(t *testing.T) {
+	c, alpha, _ := storedPair(t, native.Options{})
+	put(t, alpha.Disk(0), rotten(1), 6*mib)
+	c.Each(func(n *native.Node) { n.Run("urbdadm", "checksums", r0, "--forget") })
+	awaitOnAllDisks(t, c, 0, pattern(0, filled))
+}
+
+func TestZeroedAndPartlyWrittenBlocksAreChecked(t *testing.T) {
+	c, alpha, _ := storedPair(t, native.Options{})
+	volume := open(t, c, 0)
+	must(t, volume.Do(native.Zeroes, 0, mib, make([]byte, block)))
+	put(t, alpha.Disk(0), rotten(1), mib)
+	serves(t, c, 0, mib, make([]byte, block))
+
+	must(t, volume.Do(native.Write, 0, 2*mib, pattern(2*mib, 512)))
+	awaitChecksums(t, alpha, "the block is learnt", func(c *health.Checksums) bool { return c.Share == 1 })
+	put(t, alpha.Disk(0), rotten(1), 2*mib)
+	serves(t, c, 0, 2*mib, pattern(2*mib, block))
+}
+
+func TestEveryWrittenBlockGetsAChecksum(t *testing.T) {
+	const size, sector63 = 4 * mib, 63 * 512
+	c := native.New(t, native.Options{DiskMB: 32, Checksums: true, NoTimeouts: true})
+	promote(t, c.Nodes[0])
+	volume, dice := open(t, c, 0), rand.New(rand.NewPCG(1, 2))
+	steps := func(from, step int64) (offsets []int64) {
+		for at := from; at < from+size; at += step {
+			offsets = append(offsets, at)
+		}
+		return offsets
+	}
+	shuffled := func(offsets []int64) []int64 {
+		dice.Shuffle(len(offsets), func(i, j int) { offsets[i], offsets[j] = offsets[j], offsets[i] })
+		return offsets
+	}
+	written := map[int64]bool{}
+	for _, load := range []struct {
+		offsets       []int64
+		bytes, atOnce int
+	}{
+		{steps(0, 128<<10), 128 << 10, 1},
+		{shuffled(steps(0, 512))[:500], 512, 4},
+		{steps(5*mib+sector63, 128<<10), 128 << 10, 1},
+		{steps(10*mib+sector63, 128<<10), 128 << 10, 8},
+		{shuffled(steps(15*mib+sector63, block)), block, 4},
+	} {
+		for some := range slices.Chunk(load.offsets, load.atOnce) {
+			var writes sync.WaitGroup
+			for _, at := range some {
+				for b := at / block; b*block < at+int64(load.bytes); b++ {
+					written[b] = true
+				}
+				writes.Go(func() {
+					if err := volume.Do(native.Write, 0, at, pattern(at, load.bytes)); err != nil {
+						t.Error(err)
+					}
+				})
+			}
+			writes.Wait()
+		}
+	}
+	all := uint64(len(written)) * block
+	c.Each(func(n *native.Node) {
+		awaitChecksums(t, n, "each written block has a checksum", func(c *health.Checksums) bool {
+			if c.KnownBytes+c.UnlearntBytes != all {
+				t.Errorf("%d bytes are written, and %s counts %+v", all, n.Name, c)
+			}
+			return covers(all)(c)
+		})
+	})
+	awaitHealthy(t, c)
+}
+
+// sumsArea returns where the disk of a node has its checksums.
+func sumsArea(t *testing.T, n *native.Node) checksum.Area {
+	t.Helper()
+	f, err := n.Disk(0).Store()
+	must(t, err)
+	defer f.Close()
+	size, err := f.Seek(0, io.SeekEnd)
+	must(t, err)
+	meta, err := mdfile.Open(mdfile.Place{Device: f, Placement: md.Internal, Capacity: uint64(size)})
+	must(t, err)
+	area, _ := mdfile.SumsArea(md.V09, meta.Layout, mdfile.Needs{})
+	return area
+}
+
+func TestDamagedChecksumsAreLearntAgain(t *testing.T) {
+	for name, placeIn := range map[string]func(checksum.Area) uint64{
+		"a page":    func(a checksum.Area) uint64 { return a.Start + block },
+		"an index":  func(a checksum.Area) uint64 { return a.Start },
+		"the label": checksum.Area.LabelAt,
+	} {
+		t.Run(name, func(t *testing.T) {
+			c, alpha, _ := storedPair(t, native.Options{})
+			down(c)
+			put(t, alpha.Disk(0), rotten(1), int64(placeIn(sumsArea(t, alpha))))
+			up(t, c)
+			put(t, alpha.Disk(0), rotten(2), 3*mib)
+			serves(t, c, 0, 3*mib, pattern(3*mib, block))
+			awaitFinding(t, alpha, health.DiskErrors, "Damaged blocks of the checksums themselves: 1.")
+			awaitChecksums(t, alpha, "all are learnt", func(c *health.Checksums) bool { return c.Damaged == 1 && covers(filled)(c) })
+			awaitOnAllDisks(t, c, 0, pattern(0, filled))
+		})
+	}
+}
+
+func TestOneRottenBlockIsNoDirectWrite(t *testing.T) {
+	c, alpha, _ := storedPair(t, native.Options{})
+	down(c)
+	for _, offsets := range [][]int64{{0}, {mib, mib + block}, {mib, 2 * mib}} { // A mount may have written these.
+		put(t, alpha.Disk(0), rotten(1), offsets...)
+		if said, err := alpha.Try("urbdadm", "up", r0); err == nil || !strings.Contains(said+err.Error(), "has been written to") {
+			t.Fatalf("after writes at %v, up says %q (%v)", offsets, said, err)
+		}
+		alpha.Run("urbdadm", "down", r0)
+		for _, at := range offsets {
+			put(t, alpha.Disk(0), pattern(at, block), at)
+		}
+	}
+	put(t, alpha.Disk(0), rotten(1), mib)
+	up(t, c)
+	serves(t, c, 0, mib, pattern(mib, block))
+	awaitFinding(t, alpha, health.DiskErrors, "Rotten blocks that were mended: 1.")
+
+	alpha.Run("urbdadm", "down", r0)
+	alpha.Restart()
+	alpha.Run("urbdadm", "up", r0)
+	awaitFinding(t, alpha, health.DiskErrors, "Rotten blocks that were mended: 1.")
+}
