@@ -88,9 +88,10 @@ func (d *Device) noteWritesSinceParting() {
 	}
 }
 
-// onServedInDoubt keeps a block from changing after somebody has seen it.
+// onServedInDoubt keeps a block from changing after somebody has seen it. An Inconsistent disk shows nobody its blocks:
+// it reads one only to offer it to its source.
 func (c *Core) onServedInDoubt(ev *Event) {
-	if d := c.device(ev.Vol); d != nil {
+	if d := c.device(ev.Vol); d != nil && d.disk != state.Inconsistent {
 		d.parting.Change(unit.Outward(ev.Sector, unit.SectorsOf(uint64(ev.Bytes))))
 	}
 }
