@@ -134,6 +134,7 @@ func (g *Guard) store() {
 	if g.isStopped {
 		return
 	}
+	g.isHurried = g.isHurried || len(g.settled) > 0
 	if g.step == writingIndexes && g.indexes == 0 {
 		g.endBatch()
 	}
