@@ -3,12 +3,12 @@ package checksum
 import (
 	"bytes"
 	"testing"
+
+	"github.com/urbd/urbd/replication/look"
 )
 
 // plainDisk is a Host and a Memory whose disk does each operation at once, and loses nothing.
 type plainDisk struct {
-	Peers
-
 	g       *Guard
 	blocks  map[uint64][]byte
 	results map[uint64]Result
@@ -18,6 +18,11 @@ type plainDisk struct {
 
 	holdsPages bool // The write of a page does not end by itself.
 	held       *IO
+
+	isSlow    bool // Operations end in rounds.
+	queue     []*IO
+	prospect  look.Prospect // Its masks are cut to the doubt.
+	questions []look.Question
 }
 
 func newPlainDisk(p Plan) *plainDisk {
@@ -35,23 +40,60 @@ func (d *plainDisk) attach(p Plan) {
 	}
 }
 
-func (d *plainDisk) Issue(x *IO) {
-	for at := uint64(0); at < uint64(len(x.Mem)); at += 512 {
-		if sector := x.Mem[at:][:512]; x.Kind == Write {
-			d.blocks[x.Off+at] = bytes.Clone(sector)
-		} else {
-			clear(sector[copy(sector, d.blocks[x.Off+at]):])
-		}
+func (d *plainDisk) ReadAt(p []byte, off int64) (int, error) {
+	for at := 0; at < len(p); at += 512 {
+		sector := p[at:][:512]
+		clear(sector[copy(sector, d.blocks[uint64(off)+uint64(at)]):])
 	}
+	return len(p), nil
+}
+
+func (d *plainDisk) WriteAt(p []byte, off int64) (int, error) {
+	for at := 0; at < len(p); at += 512 {
+		place := uint64(off) + uint64(at)
+		d.blocks[place] = append(d.blocks[place][:0], p[at:][:512]...)
+	}
+	return len(p), nil
+}
+
+func (d *plainDisk) Issue(x *IO) {
 	if x.Kind == Write {
 		d.writes++
-	}
-	if x.job == writingPage && d.holdsPages || d.g == nil {
-		d.held = x
+		_, _ = d.WriteAt(x.Mem, int64(x.Off))
 	} else {
+		_, _ = d.ReadAt(x.Mem, int64(x.Off))
+	}
+	switch {
+	case x.job == writingPage && d.holdsPages || d.g == nil:
+		d.held = x
+	case d.isSlow:
+		d.queue = append(d.queue, x)
+	case x.Kind == FindHole:
+		d.g.Done(x, ErrnoNoHole)
+	default:
 		d.g.Done(x, 0)
 	}
 }
+
+// round ends all operations that a slow disk has. It stands for one wait.
+func (d *plainDisk) round() {
+	queue := d.queue
+	d.queue = nil
+	for _, x := range queue {
+		d.g.Done(x, 0)
+	}
+}
+
+func (d *plainDisk) Prospect(doubt look.Doubt) look.Prospect {
+	p := d.prospect
+	if p.Counts, p.Final = p.Counts&doubt.Blocks, p.Final&doubt.Blocks; doubt.Asked != 0 {
+		p.Counts = 0
+	}
+	return p
+}
+
+func (d *plainDisk) Ask(q look.Question)          { d.questions = append(d.questions, q) }
+func (d *plainDisk) ServedInDoubt(uint64, uint32) {}
 
 func (d *plainDisk) Finish(id uint64, r Result) { d.results[id] = r }
 func (d *plainDisk) Mismatch(uint64)            {}
@@ -60,7 +102,7 @@ func (d *plainDisk) Unlearnt()                  {}
 func (d *plainDisk) Now() int64                 { return d.now }
 func (d *plainDisk) Give([]byte)                { d.taken-- }
 func (d *plainDisk) Surplus() int               { return 0 }
-func (d *plainDisk) Scratch() []byte            { return make([]byte, 4*BlockBytes) }
+func (d *plainDisk) Scratch() []byte            { return make([]byte, 33*BlockBytes) }
 
 func (d *plainDisk) Take() []byte {
 	if d.taken == LeastBlocks {

@@ -65,7 +65,7 @@ var rules = []rule{
 	{dir: "transport/ktls", allow: []string{"transport/keyring", "transport/usertls", unix}},
 	{dir: "replication/engine", allow: append([]string{"replication", "replication/checksum", "replication/engine/grains", "replication/look", "transport/tcpstate", "transport/wire", "ublk/uring", unix, zerolog}, pureParts...)},
 	{dir: "replication/disk", allow: []string{"replication/unit", "replication/md", "ublk/uring", unix, zerolog}},
-	{dir: "replication/sim", allow: []string{"internal/scrub/mend", "replication/...", "transport/wire"}},
+	{dir: "replication/sim", allow: []string{"github.com/zeebo/xxh3", "internal/scrub/mend", "replication/...", "transport/wire"}},
 	{dir: "transport", allow: []string{"transport/...", "internal/digests", "internal/health/logbook", "replication/unit", "ublk/uring", unix, zerolog}},
 	{dir: "ublk/queue", allow: []string{"ublk/uapi", "ublk/uring", unix}},
 	{dir: "ublk", allow: []string{"ublk/...", mountinfo, unix, zerolog}},

@@ -1,8 +1,6 @@
 package sumcrash
 
 import (
-	"maps"
-
 	"github.com/urbd/urbd/replication/checksum"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/md/mdfile"
@@ -20,6 +18,7 @@ func (l *life) overwrite(off uint64, data []byte) {
 
 func (l *life) attach() {
 	l.readPlan()
+	l.drawPeers()
 	l.newGuard([]int{checksum.LeastBlocks, checksum.LeastBlocks, 64, 1000}[l.dice.IntN(4)])
 }
 
@@ -27,9 +26,16 @@ func (l *life) newGuard(blocks int) {
 	if l.memory != nil {
 		l.memory.free()
 	}
-	l.tracef("a new Guard with %d blocks: %+v, faults %+v", blocks, l.plan, l.faults)
-	l.memory = &memory{limit: blocks, scratch: make([]byte, (3+l.dice.IntN(3))*blockBytes)}
-	l.requests, l.settling, l.stalled, l.hadErrors, l.isStopping, l.isStopped = nil, 0, 0, false, false, false
+	l.tracef("a new Guard with %d blocks: %+v, faults %+v, peers %+v, final %v", blocks, l.plan.Area, l.faults, l.peers, l.isFinal)
+	scratch := mostScratch
+	if l.chance(0.1) {
+		scratch = (3 + 2*l.dice.IntN(16)) * blockBytes
+	}
+	l.memory = &memory{limit: blocks, scratch: spareScratch.Get().(*[mostScratch]byte)[:scratch]}
+	l.requests, l.settling, l.hadErrors, l.isStopping, l.isStopped = nil, 0, false, false, false
+	for _, k := range l.known {
+		k.hasParted, k.isTold, k.mayBeDisputed = false, false, false
+	}
 	atOnce := l.faults.atOnce
 	l.faults.atOnce = 0 // Done needs the Guard.
 	l.guard = checksum.New(l.plan, l, l.memory)
@@ -49,26 +55,29 @@ func (l *life) crash() {
 		l.tracef("killed")
 		l.disk.flushAll()
 	}
-	before := maps.Clone(l.hasSum)
-	l.excuseOpenRegions()
-	l.Cover["images"]++
-	l.Cover["sums that a crash may lose"] += len(before) - len(l.hasSum)
-	var lost []uint64
-	for _, n := range l.used {
-		if before[n] && !l.hasSum[n] {
-			lost = append(lost, n)
-		}
+	if l.movingTo != nil {
+		l.Cover["a crash in a move"]++
 	}
+	l.doubtOpenRegions()
+	l.movingTo, l.mayLabelBeOld = nil, false
+	l.noteStored()
+	l.Cover["images"]++
 	switch l.dice.IntN(30) {
 	case 0:
 		l.letOthersWrite()
 	case 1:
-		l.growBy([]uint64{indexSpacing, 2 * indexSpacing, 1000, regionBlocks}[l.dice.IntN(4)])
+		if !l.isHuge() { // A program moves the meta data, and leaves the sums behind.
+			l.growBy(l.drawGrowth() + 16)
+			l.lose(l.used)
+		}
 	case 2, 3, 4, 5:
 		l.damageSums()
-		lost = nil
+	case 6, 7:
+		l.moveStored()
+	case 8, 9, 10, 11, 12, 13:
+		l.writeAs05()
 	}
-	l.audit(lost)
+	l.audit()
 }
 
 // stop takes the seal out of the superblock under load, as a resize does.
@@ -77,7 +86,7 @@ func (l *life) stop() {
 	l.Cover["a stop under load"]++
 	l.editMeta(func(f *mdfile.File) { f.Super.Seal = md.SealWanted })
 	l.mayLoseSeal, l.isStopping = true, true
-	l.excuse(l.used)
+	l.doubtIndex(l.used)
 	l.settling++
 	l.guard.Stop(func() {
 		for _, f := range l.flying {
@@ -121,7 +130,11 @@ func (l *life) damageSums() {
 		}
 		l.overwrite(to+i*blockBytes, l.buffer[:])
 	}
-	l.excuse(l.blocksOf(to))
+	if blocks, _ := l.blocksOf(to); !isPage && from == to {
+		l.doubtIndex(blocks)
+	} else {
+		l.lose(blocks)
+	}
 }
 
 // flipUsedByte changes a byte that is not zero, if it finds one.
@@ -140,10 +153,10 @@ func (l *life) ask(r checksum.Request) checksum.Result {
 	return l.lastResult
 }
 
-// audit looks all sums up, with a Guard of its own and without faults. A survey has to name the regions of the blocks
-// that have lost their sums.
-func (l *life) audit(lost []uint64) {
-	l.faults = faults{rot: l.faults.rot}
+// audit looks all sums up, with a Guard of its own and without faults. A survey has to name the page of each block that has
+// data and no sure sum.
+func (l *life) audit() {
+	l.faults, l.peers, l.isFinal = faults{rot: l.faults.rot}, nil, false
 	l.readPlan()
 	l.newGuard(1000)
 	clear(l.sumsSeen)
@@ -151,19 +164,48 @@ func (l *life) audit(lost []uint64) {
 		l.ask(checksum.Request{Kind: checksum.Lookup, Off: r.block * blockBytes, Bytes: r.blocks * blockBytes})
 	}
 	l.Cover["sums that a crash has left"] += len(l.sumsSeen)
-	l.auditWithoutGuard(l.used[l.dice.IntN(len(l.used))])
-	lacks := map[uint64]bool{}
-	for off := uint64(0); off < l.plan.Start; off += checksum.RegionBytes {
-		lacks[off/checksum.RegionBytes] = l.ask(checksum.Request{Kind: checksum.Survey, Off: off}).Lacks
+	if !l.plan.IsNew {
+		l.auditWithoutGuard(l.used[l.dice.IntN(len(l.used))])
 	}
-	if known := l.guard.Stats().Known; known != uint64(len(l.sumsSeen)) {
-		failf("the Guard counts %d sums, and has %d", known, len(l.sumsSeen))
+	known, pages := l.auditTail(), map[uint64]uint64{}
+	for _, region := range l.usedRegions() {
+		pages[region] = l.ask(checksum.Request{Kind: checksum.Survey, Off: region * checksum.RegionBytes}).Pages
 	}
-	for _, n := range lost {
-		if !l.sumsSeen[n] && !lacks[n/regionBlocks] {
-			failf("block %d has lost its sum in a crash, and a survey does not name its region", n)
+	for _, n := range l.used {
+		switch k := l.known[n]; {
+		case l.disk.block(n).isZero(false):
+		case l.sumsSeen[n]:
+			known++
+		case pages[n/regionBlocks]&(1<<(n%regionBlocks/pageBlocks)) == 0 && !k.isUnlisted:
+			failf("block %d has data and no sum, and a survey does not name its page", n)
+		case k.isRight:
+			l.Cover["hints that a crash has left"]++
 		}
 	}
+	if counted := l.guard.Stats().Known; counted != known {
+		failf("the Guard counts %d sums, and has %d", counted, known)
+	}
+}
+
+// auditTail checks the blocks behind the volume that share its last page, and returns how many have a sum of data. They were
+// meta data before the disk grew.
+func (l *life) auditTail() (known uint64) {
+	end := min(l.plan.Start/blockBytes, (l.end+pageBlocks-1)/pageBlocks*pageBlocks)
+	if end == l.end {
+		return 0
+	}
+	l.ask(checksum.Request{Kind: checksum.Lookup, Off: l.end * blockBytes, Bytes: uint32(end-l.end) * blockBytes})
+	for n := l.end; n < end; n++ {
+		if sum := checksum.At(l.lastMem, int(n-l.end)); sum == checksum.Unknown {
+			continue
+		} else if sum != l.disk.sumOf(n, l.buffer[:]) {
+			failf("false alarm: block %d behind the volume has a sum that does not fit it", n)
+		}
+		if !isZero(l.buffer[:]) {
+			known++
+		}
+	}
+	return known
 }
 
 // auditWithoutGuard checks that a program which only reads the disk finds the same sum of a block as a Guard.
@@ -201,25 +243,55 @@ func (l *life) placesInOrder() (runs []run) {
 	return runs
 }
 
-// learnAll ends a life. Without faults every block that is not zero gets a sum, and keeps it through a power cut.
+// learnAll ends a life without faults, beside a peer that agrees. After a Relearn each block with data has a sure sum, and
+// keeps it through a power cut. The life takes only a few pages, because a Relearn reads 4 MiB.
 func (l *life) learnAll() {
 	l.attach()
+	l.peers = []peer{{isFaultless: true}}
+	for _, n := range l.used {
+		l.disk.block(n).heal()
+	}
+	l.discardUnusedRegion()
+	for range 4 {
+		n := l.used[l.dice.IntN(len(l.used))]
+		if result := l.ask(l.lessonOf(n)); result != (checksum.Result{}) {
+			failf("without faults the page of block %d is not learnt: %+v", n, result)
+		}
+	}
 	for _, r := range l.placesInOrder() {
 		if result := l.ask(checksum.Request{Kind: checksum.Learn, Off: r.block * blockBytes, Bytes: r.blocks * blockBytes}); result != (checksum.Result{}) {
 			failf("without faults the blocks from %d on are not learnt: %+v", r.block, result)
 		}
 	}
-	l.pause()
+	l.surveyOpenRegions()
+	l.settle()
+	l.drain()
 	l.disk.dropCache()
-	l.audit(nil)
-	for _, n := range l.used {
-		if !l.hasSum[n] && !l.disk.block(n).isZero(false) {
-			failf("block %d has no sum in the end", n)
+	l.audit()
+	l.auditUnlearnt()
+}
+
+// discardUnusedRegion checks that a discard takes no room in the area.
+func (l *life) discardUnusedRegion() {
+	for first := uint64(0); first+regionBlocks <= l.end; first += regionBlocks {
+		if l.disk.blocks[l.plan.Start/blockBytes+first/regionBlocks*indexSpacing] == nil && !l.plan.IsOpen(first*blockBytes) {
+			l.drain()
+			writes := l.areaWrites
+			l.ask(checksum.Request{Kind: checksum.Discard, Off: first*blockBytes + sectorBytes, Bytes: checksum.RegionBytes - blockBytes})
+			if l.pass(mostUnstored); l.areaWrites != writes {
+				failf("a discard of the region of block %d, which has no index, takes room in the area", first)
+			}
+			return
 		}
 	}
-	for _, region := range l.usedRegions() {
-		if l.ask(checksum.Request{Kind: checksum.Survey, Off: region * checksum.RegionBytes}).Lacks {
-			failf("region %d is learnt, and a survey still names it", region)
+}
+
+// auditUnlearnt checks that the Host hears of the first block of a region that lacks its sum.
+func (l *life) auditUnlearnt() {
+	if !l.ask(checksum.Request{Kind: checksum.Survey}).Lacks {
+		l.wasToldUnlearnt = false
+		if l.ask(checksum.Request{Kind: checksum.Write, Bytes: sectorBytes}); !l.wasToldUnlearnt || l.guard.Stats().Lacking == 0 {
+			failf("a block lacks its sum, and nobody hears of that")
 		}
 	}
 }

@@ -25,7 +25,10 @@ type sector struct {
 	rot         []byte // If it is not nil, reads get this until the sector is written.
 }
 
-type block [blockSectors]sector
+type block struct {
+	sectors    [blockSectors]sector
+	hasZeroRot bool // The whole block has read as zeroes.
+}
 
 // cached is a version that is in the volatile cache.
 type cached struct {
@@ -57,17 +60,21 @@ func (d *disk) block(number uint64) *block {
 }
 
 func (d *disk) sector(off uint64) *sector {
-	return &d.block(off / blockBytes)[off%blockBytes/sectorBytes]
+	return &d.block(off / blockBytes).sectors[off%blockBytes/sectorBytes]
 }
 
 // read fills mem with what was written, and with the rot if showsRot is set.
 func (d *disk) read(off uint64, mem []byte, showsRot bool) {
 	clear(mem)
-	for at := 0; at < len(mem); at += sectorBytes {
-		if s := d.sector(off + uint64(at)); s.rot != nil && showsRot {
-			copy(mem[at:], s.rot)
-		} else {
-			copy(mem[at:], s.now.bytes)
+	for at := uint64(0); at < uint64(len(mem)); at += sectorBytes {
+		b, i := d.blocks[(off+at)/blockBytes], (off+at)%blockBytes/sectorBytes
+		switch {
+		case b == nil:
+			at += (blockSectors - 1 - i) * sectorBytes
+		case b.sectors[i].rot != nil && showsRot:
+			copy(mem[at:], b.sectors[i].rot)
+		default:
+			copy(mem[at:], b.sectors[i].now.bytes)
 		}
 	}
 }
@@ -110,18 +117,19 @@ func (d *disk) dropCache() {
 }
 
 func (b *block) isRotten() bool {
-	return slices.ContainsFunc(b[:], func(s sector) bool { return s.rot != nil })
+	return slices.ContainsFunc(b.sectors[:], func(s sector) bool { return s.rot != nil })
 }
 
 func (b *block) heal() {
-	for i := range b {
-		b[i].rot = nil
+	for i := range b.sectors {
+		b.sectors[i].rot = nil
 	}
+	b.hasZeroRot = false
 }
 
 // isZero reports whether a block of data was written with zeroes, or reads as zeroes if showsRot is set.
 func (b *block) isZero(showsRot bool) bool {
-	return !slices.ContainsFunc(b[:], func(s sector) bool {
+	return !slices.ContainsFunc(b.sectors[:], func(s sector) bool {
 		if s.rot != nil && showsRot {
 			return !isZero(s.rot)
 		}
@@ -129,11 +137,6 @@ func (b *block) isZero(showsRot bool) bool {
 	})
 }
 
-func isZero(data []byte) bool { return len(bytes.TrimLeft(data, "\x00")) == 0 }
+var zeroes [blockBytes]byte
 
-// isStableIndex reports whether a power cut would leave all of one write in the block, and that write is an index which
-// counts.
-func (b *block) isStableIndex() bool {
-	isOfAnotherWrite := func(s sector) bool { return s.stable.write != b[0].stable.write || s.now.write != s.stable.write }
-	return bytes.HasPrefix(b[0].stable.bytes, []byte("urbdindx")) && !slices.ContainsFunc(b[:], isOfAnotherWrite)
-}
+func isZero(data []byte) bool { return bytes.Equal(data, zeroes[:len(data)]) }

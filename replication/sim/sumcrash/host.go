@@ -1,6 +1,7 @@
 package sumcrash
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/urbd/urbd/replication/checksum"
@@ -35,8 +36,18 @@ func (l *life) Issue(x *checksum.IO) {
 	if x.IsOwn && l.isStopped {
 		failf("the Guard has I/O of its own after its stop")
 	}
-	if x.IsOwn && x.Kind == checksum.Write && (x.Off < l.plan.Start || x.Off+uint64(x.Bytes) > l.plan.End) {
+	switch end := cmp.Or(l.movingTo, &l.plan).End; {
+	case x.IsReplacement():
+		l.judgeReplacement(x)
+	case x.IsOwn && x.Kind == checksum.Write && (x.Off < l.plan.Start || x.Off+uint64(x.Bytes) > end):
 		failf("the Guard writes at %d, outside of its area %+v", x.Off, l.plan.Area)
+	case x.IsOwn && x.Kind == checksum.Write:
+		l.areaWrites++
+	}
+	for _, f := range l.flying {
+		if f.IsReplacement() && isChange(x.Kind) && overlap(&f.Request, &x.Request) || x.IsReplacement() && isChange(f.Kind) && overlap(&f.Request, &x.Request) {
+			failf("a peer's copy and another write of block %d are at the disk at once", x.Off/blockBytes)
+		}
 	}
 	f := l.launch(x)
 	if l.chance(l.faults.atOnce) {
@@ -61,8 +72,14 @@ func (l *life) hasUnreportedLoss() bool {
 	return slices.ContainsFunc(l.flying, func(f *flight) bool { return f.hasDropped })
 }
 
-// work takes one operation a step further.
+func (l *life) hasWork() bool { return len(l.flying)+len(l.questions) > 0 }
+
+// work takes one operation or one question a step further. Peers are slower than the disk.
 func (l *life) work() {
+	if len(l.questions) > 0 && (len(l.flying) == 0 || l.chance(0.2)) {
+		l.answer(l.questions[l.dice.IntN(len(l.questions))])
+		return
+	}
 	f := l.flying[l.dice.IntN(len(l.flying))]
 	switch {
 	case f.isSlow && l.chance(0.9):
@@ -97,7 +114,7 @@ func (l *life) land(f *flight) {
 
 func (l *life) landRead(f *flight) {
 	l.disk.read(f.Off, f.Mem, true)
-	isSecond := l.isInScratch(f.Mem)
+	isSecond := &f.Mem[0] == &l.memory.scratch[blockBytes]
 	if isSecond {
 		l.noteSecondRead(f)
 	}
@@ -107,19 +124,10 @@ func (l *life) landRead(f *flight) {
 		copy(f.Mem, litter)
 		l.noteFailedRead(f)
 	case !isSecond && !l.isLearning(&f.Request) && l.chance(l.faults.misread):
-		f.Mem[l.dice.IntN(32)] ^= 1
+		f.Mem[valueBytes+l.dice.IntN(24)] ^= 1
 		l.tracef("  misread")
 		l.noteMisread(f)
 	}
-}
-
-func (l *life) isInScratch(mem []byte) bool {
-	for part := range slices.Chunk(l.memory.scratch, blockBytes) {
-		if &part[0] == &mem[0] {
-			return true
-		}
-	}
-	return false
 }
 
 // landChange does a write, a discard or a zeroing. One that fails may reach any of its sectors.
@@ -138,9 +146,12 @@ func (l *life) landChange(f *flight) {
 func (l *life) change(f *flight, share float64, isDurable bool) {
 	l.disk.writes++
 	f.write = l.disk.writes
-	blocks := []uint64{f.Off / blockBytes}
-	if !f.IsOwn {
-		blocks = l.usedIn(&f.Request)
+	blocks := l.usedIn(&f.Request)
+	if f.IsOwn {
+		blocks = nil
+		for n, end := touched(&f.Request); n < end; n++ {
+			blocks = append(blocks, n)
+		}
 	}
 	for _, n := range blocks {
 		for off := max(n*blockBytes, f.Off); off < min((n+1)*blockBytes, f.Off+uint64(f.Bytes)); off += sectorBytes {
@@ -166,7 +177,7 @@ func (l *life) mayDropCache(f *flight) {
 	}
 	l.tracef("  the cache is dropped")
 	l.Cover["a cache is dropped"]++
-	l.excuseOpenRegions()
+	l.doubtOpenRegions()
 	l.disk.dropCache()
 	f.hasDropped = true
 	for _, other := range l.flying {
@@ -179,7 +190,9 @@ func (l *life) mayDropCache(f *flight) {
 
 func (l *life) report(f *flight) {
 	l.tracef("  report %s", l.describe(f))
-	l.excuseError(f)
+	if l.excuseError(f); f.IsOwn && f.Off == l.plan.LabelAt() && f.errno == 0 {
+		l.mayLabelBeOld = false
+	}
 	l.flying = slices.DeleteFunc(l.flying, func(other *flight) bool { return other == f })
 	if !f.isPastGuard {
 		l.guard.Done(f.IO, f.errno)
@@ -196,7 +209,7 @@ func (l *life) interrupt() {
 			l.change(f, 1, false)
 		}
 	}
-	l.flying = nil
+	l.flying, l.questions, l.requests = nil, nil, nil
 }
 
 // FlushFailed implements checksum.Host.

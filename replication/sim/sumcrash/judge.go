@@ -2,97 +2,12 @@ package sumcrash
 
 import (
 	"bytes"
-	"maps"
 	"slices"
 
 	"github.com/urbd/urbd/replication/checksum"
 )
 
-// This file knows which blocks must have a sum, and judges the end of each request.
-
-// indexSpacing is the distance between two indexes, in blocks.
-const indexSpacing = 1 + regionBlocks/pageBlocks
-
-func (l *life) indexOf(region uint64) *block {
-	return l.disk.block(l.plan.Start/blockBytes + region*indexSpacing)
-}
-
-// blocksOf returns the blocks whose sums depend on the index or the page at off.
-func (l *life) blocksOf(off uint64) []uint64 {
-	if off == l.plan.LabelAt() {
-		return nil
-	}
-	n := (off - l.plan.Start) / blockBytes
-	first := n / indexSpacing * regionBlocks
-	if page := n % indexSpacing; page > 0 {
-		return l.usedBetween(first+(page-1)*pageBlocks, first+page*pageBlocks)
-	}
-	return l.usedBetween(first, first+regionBlocks)
-}
-
-func (l *life) excuse(blocks []uint64) {
-	for _, n := range blocks {
-		delete(l.hasSum, n)
-	}
-	for _, r := range l.requests {
-		r.hadSums = slices.DeleteFunc(r.hadSums, func(n uint64) bool { return slices.Contains(blocks, n) })
-	}
-}
-
-// excuseOpenRegions lets the Guard forget the regions that a power cut could leave without an index.
-func (l *life) excuseOpenRegions() {
-	isOpen := func(n uint64) bool { return !l.indexOf(n / regionBlocks).isStableIndex() }
-	maps.DeleteFunc(l.hasSum, func(n uint64, _ bool) bool { return isOpen(n) })
-	for _, r := range l.requests {
-		r.isUpset, r.hadSums = true, slices.DeleteFunc(r.hadSums, isOpen)
-	}
-}
-
-// excuseError is called before an operation is reported.
-func (l *life) excuseError(f *flight) {
-	if f.errno == 0 || f.Kind == checksum.FindHole {
-		return
-	}
-	l.hadErrors = true
-	if f.Kind == checksum.Flush && !f.isPastGuard {
-		l.untoldFlushes++
-	}
-	if f.Kind == checksum.Flush || f.FUA && f.errno != errNoSpace {
-		l.excuseOpenRegions()
-	}
-	if f.Off >= l.plan.Start {
-		l.excuse(l.blocksOf(f.Off))
-		for _, r := range l.requests {
-			r.isUpset = true
-		}
-	}
-}
-
-func (l *life) noteFailedRead(f *flight) {
-	for _, r := range l.requests {
-		r.hasBadEdge = r.hasBadEdge || f.IsOwn && overlap(&r.Request, &f.Request)
-	}
-}
-
-func (l *life) noteMisread(f *flight) {
-	if f.Off >= l.plan.Start {
-		l.hadErrors = true
-		l.excuse(l.blocksOf(f.Off))
-	}
-	for _, r := range l.requests {
-		r.misread = append(r.misread, f.Off/blockBytes, (f.Off+sectorBytes-1)/blockBytes)
-	}
-}
-
-// noteSecondRead remembers which blocks may fail their sums now.
-func (l *life) noteSecondRead(f *flight) {
-	l.mayFail = l.mayFail[:0]
-	for _, n := range l.usedIn(&f.Request) {
-		if l.disk.block(n).isRotten() || l.hasUnreportedLoss() {
-			l.mayFail = append(l.mayFail, n)
-		}
-	}
-}
+// This file judges the end of each request.
 
 // Mismatch implements checksum.Host.
 func (l *life) Mismatch(off uint64) {
@@ -105,25 +20,16 @@ func (l *life) Mismatch(off uint64) {
 	}
 }
 
-func (l *life) noteStart(r *request) {
-	for _, other := range l.requests {
-		if overlap(&r.Request, &other.Request) {
-			r.isOverlaid = r.isOverlaid || isChange(other.Kind)
-			other.isOverlaid = other.isOverlaid || isChange(r.Kind)
-		}
-	}
-	if isChange(r.Kind) {
-		l.excuse(l.usedIn(&r.Request))
-	}
-	for _, n := range l.usedIn(&r.Request) {
-		if l.hasSum[n] {
-			r.hadSums = append(r.hadSums, n)
-		}
-	}
-}
-
 func (l *life) judge(r *request, result checksum.Result) {
+	if isChange(r.Kind) {
+		l.noteChange(r, result.Errno)
+	}
+	hasData := func(n uint64) bool { return !l.disk.block(n).isZero(false) }
 	switch {
+	case result.Errno == checksum.ErrnoMismatch && r.Kind == checksum.Relearn:
+		if !r.wasRotten && len(r.misread) == 0 && !r.mayBeStale {
+			failf("false alarm: request %d finds a rotten block", r.ID)
+		}
 	case result.Errno == checksum.ErrnoMismatch && !r.hasMismatch:
 		failf("request %d ends with a mismatch, and no block of it was named", r.ID)
 	case result.Errno == checksum.ErrnoStopped && l.isStopping:
@@ -134,55 +40,117 @@ func (l *life) judge(r *request, result checksum.Result) {
 		}
 	case r.Kind == checksum.Read, r.Kind == checksum.Examine, r.Kind == checksum.Learn:
 		l.judgeRead(r, result)
-	case r.Kind == checksum.FindHole && len(r.hadSums) > 0:
-		failf("block %d has a sum, and is taken for a hole", r.hadSums[0])
-	case r.Kind == checksum.Probe && len(r.hadSums) > 0 && !result.HasAny:
-		failf("block %d has a sum, and a probe finds none", r.hadSums[0])
+	case r.Kind == checksum.Vouch:
+		l.judgeOpinion(r, result.Opinion)
+	case r.Kind == checksum.Relearn:
+		l.judgeLesson(r, result)
+	case r.Kind == checksum.FindHole && slices.ContainsFunc(r.hadSums, hasData):
+		failf("one of the blocks %d has a sum of data, and is taken for a hole", r.hadSums)
+	case r.Kind == checksum.Probe && slices.ContainsFunc(r.hadSums, hasData) && !result.HasAny:
+		failf("one of the blocks %d has a sum of data, and a probe finds none", r.hadSums)
 	case r.Kind == checksum.Lookup:
 		l.judgeSums(r)
-	case r.Kind == checksum.Write && !r.isOverlaid && !r.isUpset && !l.isStopping:
-		for _, n := range l.usedIn(&r.Request) {
-			if covers(&r.Request, n) {
-				l.hasSum[n] = true
-			}
-		}
 	}
+	for _, n := range l.usedIn(&l.told) {
+		l.known[n].isTold, l.known[n].hasParted = true, true
+	}
+	l.told = checksum.Request{}
+}
+
+// served returns what a read has brought of a block, and reports whether that is what was written.
+func (l *life) served(r *request, n uint64) (data []byte, isRight bool) {
+	from, end := max(n*blockBytes, r.Off), min((n+1)*blockBytes, r.Off+uint64(r.Bytes))
+	l.disk.read(from, l.buffer[:end-from], false)
+	data = r.Mem[from-r.Off : end-r.Off]
+	return data, bytes.Equal(data, l.buffer[:end-from])
 }
 
 func (l *life) judgeRead(r *request, result checksum.Result) {
-	if r.isOverlaid || r.mayBeStale {
+	if r.mayBeStale || r.isOverlaid && r.sharedEnd == 0 {
 		return
 	}
-	mayLack := false
+	mayLack := r.isOverlaid || r.Bytes > placeBlocks*blockBytes
 	for _, n := range l.usedIn(&r.Request) {
-		from, end := max(n*blockBytes, r.Off), min((n+1)*blockBytes, r.Off+uint64(r.Bytes))
-		l.disk.read(from, l.buffer[:end-from], false)
-		isRight, isWhole := bytes.Equal(r.Mem[from-r.Off:end-r.Off], l.buffer[:end-from]), covers(&r.Request, n)
-		isChecked := slices.Contains(r.hadSums, n) && (isWhole || !r.hasBadEdge)
-		switch {
-		case isRight && isChecked:
-			l.Cover["a block with a sum is served"]++
-		case isRight:
-		case isChecked:
-			failf("request %d serves wrong data of block %d, which has a sum", r.ID, n)
-		case l.faults.rot == 0 && !slices.Contains(r.misread, n):
-			failf("request %d serves wrong data of block %d, which the disk has read rightly", r.ID, n)
+		if r.isOverlaid && r.sharedFirst <= n && n < r.sharedEnd {
+			continue
 		}
-		mayLack = mayLack || isWhole && !isChecked && !isZero(r.Mem[from-r.Off:end-r.Off])
+		data, isRight := l.served(r, n)
+		isWhole, hadHint := covers(&r.Request, n), slices.Contains(r.hadHints, n)
+		isChecked := (isWhole || !r.hasBadEdge) && !l.isStopping
+		hasSum := isChecked && slices.Contains(r.hadSums, n)
+		isDoubted := isChecked && (hadHint || !isZero(data))
+		switch {
+		case isRight && hasSum:
+			l.Cover["a block with a sum is served"]++
+		case isRight && hadHint:
+			l.Cover["a block with a hint is served"]++
+		case isRight:
+		case hasSum:
+			failf("request %d serves wrong data of block %d, which has a sum", r.ID, n)
+		case l.faults.rot == 0 && !slices.Contains(r.misread, n) && !r.isOverlaid:
+			failf("request %d serves wrong data of block %d, which the disk has read rightly", r.ID, n)
+		case !isDoubted || r.isOverlaid:
+		case r.Kind != checksum.Read:
+			if isWhole && !result.Lacks {
+				failf("request %d has wrong data of block %d, and no doubt", r.ID, n)
+			}
+		case !r.isUpset && l.isHelped(n, hadHint):
+			failf("request %d serves wrong data of block %d, and a peer has a better copy", r.ID, n)
+		case !covers(&l.told, n):
+			failf("request %d serves wrong data of block %d, and does not tell of its doubt", r.ID, n)
+		}
+		mayLack = mayLack || isWhole && (!hadHint || !isRight)
 	}
 	if result.Lacks && !mayLack {
 		failf("request %d says that a sum is lacking, and none may be", r.ID)
 	}
-	if r.Kind != checksum.Learn || r.isUpset || r.hasMismatch || l.isStopping {
+	if r.Kind != checksum.Learn || r.isOverlaid || r.isUpset || r.hasMismatch || l.isStopping {
 		return
 	}
 	for _, n := range l.usedIn(&r.Request) {
 		if covers(&r.Request, n) && !l.disk.block(n).isZero(false) && !result.Lacks {
-			l.hasSum[n] = true
+			l.known[n].isRight = true
 		}
 	}
 	if result.Lacks && !l.hadErrors && l.faults.rot == 0 {
 		failf("request %d has not learnt all sums, and nothing has disturbed it", r.ID)
+	}
+}
+
+func (l *life) judgeOpinion(r *request, o checksum.Opinion) {
+	if r.isOverlaid || r.mayBeStale || l.isStopping {
+		return
+	}
+	for _, n := range l.usedIn(&r.Request) {
+		data, isRight := l.served(r, n)
+		bit := uint64(1) << (n - r.Off/blockBytes)
+		switch isVouched, isRotten := o.Vouched&bit != 0, o.Rotten&bit != 0; {
+		case isRight && isRotten, !isRight && isVouched && !isZero(data):
+			failf("request %d has the wrong opinion of block %d", r.ID, n)
+		case isRight && !isVouched && slices.Contains(r.hadHints, n), !isRight && !isRotten && slices.Contains(r.hadSums, n):
+			failf("request %d has no opinion of block %d", r.ID, n)
+		}
+	}
+}
+
+// judgeLesson judges a Relearn. When nothing is left, each block with data has a sure sum.
+func (l *life) judgeLesson(r *request, result checksum.Result) {
+	used := l.usedIn(&r.Request)
+	if result.IsDisputed {
+		l.Cover["a block is disputed"]++
+		if !r.wasRotten && len(r.misread) == 0 && !r.mayBeStale && !slices.ContainsFunc(used, func(n uint64) bool { return l.known[n].mayBeDisputed }) {
+			failf("request %d finds a dispute, and all copies are equal", r.ID)
+		}
+	}
+	if result.Lacks || r.isOverlaid || r.isUpset || r.mayBeStale {
+		return
+	}
+	l.Cover["a page is learnt"]++
+	delete(l.mayBeHinted, r.Off/checksum.PageBytes)
+	for _, n := range used {
+		if k := l.known[n]; !k.isUnlisted && !l.disk.block(n).isZero(false) {
+			k.isRight = true
+		}
 	}
 }
 

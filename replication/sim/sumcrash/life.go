@@ -31,12 +31,19 @@ type life struct {
 	log  func(string)
 	now  int64
 
-	stalled int64 // For so long the disk has stood still below this Guard.
-
 	disk   disk
 	flying []*flight
 	faults faults
 	meta   mdfile.Place
+
+	firstCapacity uint64 // The disk may shrink to so many bytes.
+	end           uint64 // Requests stay below this block.
+	movingTo      *checksum.Plan
+
+	peers     []peer
+	isFinal   bool // No disk that is away can have a better copy.
+	questions []*question
+	told      checksum.Request // The range of a call of ServedInDoubt, until its read has ended.
 
 	mayLoseSeal bool // The next attach has a cause to draw a new seal.
 
@@ -52,10 +59,15 @@ type life struct {
 	lastID       uint64
 	lastValue    uint64
 	lastResult   checksum.Result
+	lastMem      []byte
 
-	hasSum                map[uint64]bool // These blocks must have a sum.
-	mayFail               []uint64        // These blocks of the last second read may fail their sums.
-	hadErrors             bool            // The disk has failed an operation of this Guard, or misread its sums.
+	known                 map[uint64]*knowledge
+	mayBeHinted           map[uint64]bool // By the number of the page.
+	mayLabelBeOld         bool            // The last write of the label has failed.
+	wasToldUnlearnt       bool
+	errors, areaWrites    int
+	mayFail               []uint64 // These blocks of the last second read may fail their sums.
+	hadErrors             bool     // The disk has failed an operation of this Guard, or misread its sums.
 	isStopping, isStopped bool
 	untoldFlushes         int // So many failed flushes of the Guard have not led to FlushFailed.
 	settling              int
@@ -80,7 +92,7 @@ func Live(seed uint64, log func(string)) Report {
 func newLife(seed uint64, log func(string)) *life {
 	dice := rand.New(rand.NewPCG(seed, 0x5035))
 	return &life{Cover: map[string]int{}, dice: dice, log: log, now: 1e9, disk: disk{dice: dice, blocks: map[uint64]*block{}},
-		hasSum: map[uint64]bool{}, sumsSeen: map[uint64]bool{}}
+		known: map[uint64]*knowledge{}, mayBeHinted: map[uint64]bool{}, sumsSeen: map[uint64]bool{}}
 }
 
 // attempt runs a story, and returns what the judges have found.
@@ -108,6 +120,10 @@ func (l *life) chance(p float64) bool { return p > 0 && l.dice.Float64() < p }
 func (l *life) run() {
 	l.drawFaults()
 	l.attach()
+	if l.chance(0.4) { // The daemon does so after each attach.
+		l.start(l.lessonOf(l.place))
+		l.drain()
+	}
 	l.isLoaded = true
 	depth := 1 << l.dice.IntN(6)
 	for range 20 << l.dice.IntN(6) {
@@ -121,9 +137,11 @@ func (l *life) run() {
 			l.skipToTimer()
 		case k == 5 && l.chance(0.2):
 			l.scan()
+		case k == 6 && l.chance(0.1):
+			l.move()
 		case k < 9:
 			l.launch(&checksum.IO{Kind: checksum.Flush}).isPastGuard = true
-		case k < 60 && len(l.requests) < depth, len(l.flying) == 0:
+		case k < 60 && len(l.requests) < depth, !l.hasWork():
 			l.startAny()
 		case l.chance(l.faults.rot):
 			l.rot()
@@ -146,24 +164,21 @@ func (l *life) scan() {
 	for _, first := range l.places {
 		l.ask(checksum.Request{Kind: kind, Off: first * blockBytes, Bytes: blockBytes})
 	}
-	size := min(checksum.MostBytes, l.plan.Start)
-	l.ask(checksum.Request{Kind: checksum.Lookup, Off: l.dice.Uint64N((l.plan.Start-size)/blockBytes+1) * blockBytes, Bytes: uint32(size)})
+	size := min(checksum.MostBytes, l.end*blockBytes)
+	l.ask(checksum.Request{Kind: checksum.Lookup, Off: l.dice.Uint64N(l.end-size/blockBytes+1) * blockBytes, Bytes: uint32(size)})
 	l.isLoaded = wasLoaded
 }
 
 // skipToTimer lets the time pass until the Guard's next timer, although the disk may have work.
 func (l *life) skipToTimer() {
-	skipped := max(l.guard.NextTimer()-l.now, 0)
-	if l.now += skipped; len(l.flying) > 0 {
-		l.stalled += skipped
-	}
+	l.now = max(l.now, l.guard.NextTimer())
 }
 
 func (l *life) drawFaults() {
 	some := func(p float64) float64 { return []float64{0, 0, p / 5, p}[l.dice.IntN(4)] }
 	l.faults.read, l.faults.misread, l.faults.write, l.faults.flush, l.faults.atOnce = some(0.1), some(0.1), some(0.1), some(0.5), some(0.5)
 	if l.chance(0.4) {
-		l.faults = faults{rot: l.faults.rot, atOnce: l.faults.atOnce}
+		l.faults = faultsOf(l.faults.rot, l.faults.atOnce)
 	}
 	l.wanders = []float64{0.1, 0.5, 1}[l.dice.IntN(3)]
 }
@@ -174,7 +189,14 @@ func (l *life) tick() {
 		l.tracef("tick")
 		l.guard.Tick()
 	}
-	if len(l.flying) == 0 && len(l.requests)+l.settling > 0 {
+	if len(l.flying) == 0 && len(l.memory.given) < l.memory.limit {
+		for _, r := range l.requests {
+			if len(l.questions) > 0 && r.Kind != checksum.Read && r.Kind != checksum.Learn && r.Kind != checksum.Relearn {
+				failf("request %d waits for a peer", r.ID)
+			}
+		}
+	}
+	if !l.hasWork() && len(l.requests)+l.settling > 0 {
 		failf("%d requests and %d calls of Settle or Stop wait, and the disk has nothing to do", len(l.requests), l.settling)
 	}
 	if l.untoldFlushes > 0 {
@@ -184,7 +206,7 @@ func (l *life) tick() {
 
 // drain lets all requests and all I/O end.
 func (l *life) drain() {
-	for steps := 0; len(l.flying) > 0; steps++ {
+	for steps := 0; l.hasWork(); steps++ {
 		if l.work(); steps > 1e6 {
 			failf("the Guard's I/O does not end")
 		}
@@ -198,49 +220,88 @@ func (l *life) settle() {
 	l.guard.Settle(func() { l.settling-- })
 }
 
-// pause lets the requests end, and has all regions closed: by Settle as before a detach, or by the time alone.
+// pause lets the requests end, and has all sums stored: by Settle as before a detach, or by the time alone.
 func (l *life) pause() {
-	wasLoaded := l.isLoaded
+	wasLoaded, faults := l.isLoaded, l.faults
+	if l.isLoaded = false; l.chance(0.8) {
+		l.faults = faultsOf(faults.rot, faults.atOnce)
+	}
 	isOpening := func(f *flight) bool { return f.IsOwn && f.FUA } // An opening outlasts a request that has failed.
-	for l.isLoaded = false; len(l.requests) > 0 || slices.ContainsFunc(l.flying, isOpening); l.tick() {
+	for ; len(l.requests) > 0 || l.movingTo != nil || slices.ContainsFunc(l.flying, isOpening); l.tick() {
 		l.work()
 	}
-	if l.chance(0.6) {
-		l.settle()
-		for l.tick(); l.settling > 0; l.tick() {
-			l.work()
-		}
-	} else {
+	errors, isSurveyed, closes := l.errors, l.chance(0.8), true
+	if isSurveyed {
+		l.surveyOpenRegions()
+	}
+	switch {
+	case l.chance(0.6):
+		l.settleAll()
+	case l.chance(0.5):
 		l.idle()
+	default:
+		l.pass(mostUnstored)
+		closes = false
 	}
-	if open := l.guard.Stats().OpenRegions; open > 0 {
-		failf("%d regions stay open, although nothing changes them", open)
-	}
+	open := l.guard.Stats().OpenRegions
 	l.drain()
-	l.disk.flushAll()
-	for _, n := range l.used {
-		if l.hasSum[n] && !l.indexOf(n/regionBlocks).isStableIndex() {
-			failf("block %d has a sum, and its region has no index", n)
+	if errors == l.errors {
+		l.disk.flushAll()
+		l.noteStored()
+		if closes && open > 0 {
+			failf("%d regions stay open, although nothing changes them", open)
+		}
+		if closes && isSurveyed && !l.mayLabelBeOld && slices.ContainsFunc(l.used, l.label()) {
+			failf("the label has an open region, although nothing changes it")
 		}
 	}
-	l.isLoaded = wasLoaded
+	l.isLoaded, l.faults = wasLoaded, faults
 }
 
-// mostOpen is how long a region of a fast disk stays open after its last change. The Guard pauses three times as
-// long as the disk has made it wait.
-const mostOpen = 65e9
+func faultsOf(rot, atOnce float64) faults { return faults{rot: rot, atOnce: atOnce} }
 
-// idle lets time pass in which others need the memory.
-func (l *life) idle() {
-	l.tracef("idle")
-	l.memory.limit = checksum.LeastBlocks
+// settleAll waits for a Settle. That has to end a Relearn, and to close its region too.
+func (l *life) settleAll() {
+	if l.chance(0.2) && len(l.memory.given)+2 < l.memory.limit {
+		l.start(l.lessonOf(l.place))
+	}
+	l.settle()
+	for l.tick(); l.settling > 0; l.tick() {
+		l.work()
+	}
+}
+
+// surveyOpenRegions has the Guard read the regions that a crash or an error keeps open until then.
+func (l *life) surveyOpenRegions() {
+	for first, isOpen := uint64(0), l.label(); first*blockBytes < l.plan.Start; first += regionBlocks {
+		if isOpen(first) {
+			l.ask(checksum.Request{Kind: checksum.Survey, Off: first * blockBytes})
+		}
+	}
+}
+
+// These are how long the sums of a fast disk stay in memory alone, and how long a region stays open after its last change.
+const (
+	mostUnstored = 95e9
+	mostOpen     = 600e9 + mostUnstored
+)
+
+// pass lets time pass.
+func (l *life) pass(ns int64) {
 	l.drain()
-	end := l.now + mostOpen + 3*l.stalled
+	end := l.now + ns
 	for due := l.guard.NextTimer(); due != 0 && due <= end; due = l.guard.NextTimer() {
 		l.now = max(l.now, due)
 		l.tick()
 		l.drain()
 	}
+}
+
+// idle lets time pass in which others need the memory.
+func (l *life) idle() {
+	l.tracef("idle")
+	l.memory.limit = checksum.LeastBlocks
+	l.pass(mostOpen)
 	if l.guard.Stats().OpenRegions > 0 {
 		return
 	}
@@ -254,7 +315,7 @@ func (l *life) idle() {
 }
 
 var kindNames = map[checksum.Kind]string{
-	checksum.Read: "read", checksum.Examine: "examine", checksum.Learn: "learn", checksum.FindHole: "find hole", checksum.Write: "write",
+	checksum.Read: "read", checksum.Examine: "examine", checksum.Vouch: "vouch", checksum.Learn: "learn", checksum.FindHole: "find hole", checksum.Write: "write",
 	checksum.Discard: "discard", checksum.WriteZeroes: "write zeroes", checksum.Clear: "clear", checksum.Flush: "flush",
 	checksum.Lookup: "look up", checksum.Forget: "forget", checksum.Survey: "survey", checksum.Relearn: "relearn", checksum.Probe: "probe",
 }

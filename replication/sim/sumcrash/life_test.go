@@ -9,7 +9,7 @@ import (
 // "make long JOB=checksum-crashes" lives more lives.
 func TestLives(t *testing.T) {
 	total := map[string]int{}
-	for seed := uint64(1); seed <= 120; seed++ {
+	for seed := uint64(1); seed <= 80; seed++ {
 		report := Live(seed, nil)
 		if report.Failure != "" {
 			t.Errorf("%s\nagain: go run ./scripts/sim -checksum-images 1 -seed %d", report.Failure, seed)
@@ -18,8 +18,14 @@ func TestLives(t *testing.T) {
 			total[what] += n
 		}
 	}
-	for _, what := range []string{"a block with a sum is served", "a rotten block is refused", "a cache is dropped", "a new seal",
-		"a stop under load", "sums that a crash may lose", "sums that a crash has left"} {
+	for _, what := range []string{"a crash in a move", "a disk shrinks", "a move under load", "release 0.5 writes", "a block is disputed"} {
+		if total[what] < 5 {
+			t.Errorf("%q has happened only %d times", what, total[what])
+		}
+	}
+	for _, what := range []string{"a block with a sum is served", "a block with a hint is served", "a block is served in doubt",
+		"a target's copy is taken", "a page is learnt", "a rotten block is refused", "a cache is dropped", "a new seal",
+		"a stop under load", "hints that a crash has left", "sums that a crash has left"} {
 		if total[what] < 100 {
 			t.Errorf("%q has happened only %d times", what, total[what])
 		}
@@ -32,6 +38,7 @@ func TestLargestRequestGetsRoomInAFullCache(t *testing.T) {
 		for _, kind := range []checksum.Kind{checksum.Write, checksum.Forget} {
 			l := newLife(1, nil)
 			l.plan.Area, _ = checksum.AreaBelow(60 * checksum.RegionBytes)
+			l.end = l.plan.Start / blockBytes
 			failure := l.attempt(func() {
 				l.newGuard(checksum.LeastBlocks)
 				for region := range regions {

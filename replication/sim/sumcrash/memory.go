@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"slices"
 	"sync"
+
+	"github.com/urbd/urbd/replication/look"
 )
 
 // memory is the checksum.Memory of one Guard.
@@ -15,6 +17,11 @@ type memory struct {
 
 // spareBlocks saves most of the time of a life, in which each crash begins a new cache.
 var spareBlocks = sync.Pool{New: func() any { return new([blockBytes]byte) }}
+
+// spareScratch has room for the label, and twice for the blocks of a question.
+var spareScratch = sync.Pool{New: func() any { return new([mostScratch]byte) }}
+
+const mostScratch = (1 + 2*look.QuestionBlocks) * blockBytes
 
 var litter = bytes.Repeat([]byte{0xa5}, blockBytes)
 
@@ -57,5 +64,6 @@ func (m *memory) free() {
 	for _, mem := range m.given {
 		spareBlocks.Put((*[blockBytes]byte)(mem))
 	}
+	spareScratch.Put((*[mostScratch]byte)(m.scratch[:mostScratch]))
 	m.given = nil
 }

@@ -41,6 +41,9 @@ func check(what string, err error) {
 // create makes a blank disk with checksums, and a volume that takes all the room that they leave.
 func (l *life) create() {
 	regions := []uint64{1, 2, 5, 60}[l.dice.IntN(4)]
+	if l.chance(0.03) {
+		regions = zoneCount + 5
+	}
 	l.meta = mdfile.Place{Device: &l.disk, Placement: md.Internal, Capacity: (regions*regionBlocks - l.dice.Uint64N(regionBlocks/2)) * blockBytes}
 	super, err := md.New(md.V09, md.DefaultShape(md.Internal, l.meta.Capacity, 1))
 	check("make a superblock", err)
@@ -48,9 +51,16 @@ func (l *life) create() {
 	check("create the meta data", err)
 	l.readPlan()
 	l.editMeta(func(f *mdfile.File) { f.Super.EffectiveSize = unit.SectorsOf(l.plan.Start) })
+	l.firstCapacity = l.meta.Capacity
 	l.drawPlaces()
 	l.faults.rot = []float64{0, 0.05}[l.dice.IntN(2)]
 }
+
+// zoneCount is how many bits the label has for open regions. On a larger disk some regions share a bit.
+const zoneCount = 3584
+
+// isHuge reports whether the disk has more regions than that. It would take too long to move its meta data.
+func (l *life) isHuge() bool { return l.end > zoneCount*regionBlocks }
 
 func (l *life) openMeta() *mdfile.File {
 	f, err := mdfile.Open(l.meta)
@@ -74,7 +84,7 @@ func (l *life) readPlan() {
 		failf("the disk gets a new seal without a cause")
 	case plan.IsNew:
 		l.Cover["a new seal"]++
-		clear(l.hasSum)
+		l.doubtIndex(l.used)
 	}
 	l.plan, l.mayLoseSeal = *plan, plan.IsNew // The Guard has yet to write the label.
 }
@@ -83,7 +93,7 @@ func (l *life) readPlan() {
 // the volume grow over the area, which then has to get room elsewhere.
 func (l *life) letOthersWrite() {
 	l.tracef("another program writes")
-	hasLabel, takesArea := !l.mayLoseSeal, l.chance(0.3)
+	hasLabel, takesArea := !l.mayLoseSeal, l.chance(0.3) && !l.isHuge()
 	l.editMeta(func(f *mdfile.File) {
 		if f.Super.Seal = md.NoSeal; takesArea {
 			f.Super.EffectiveSize = f.Layout.MaxData
@@ -91,6 +101,7 @@ func (l *life) letOthersWrite() {
 	})
 	for _, n := range l.used {
 		if l.chance(0.5) {
+			l.forget(n)
 			l.overwrite(n*blockBytes, l.newValue())
 		}
 	}
@@ -99,6 +110,8 @@ func (l *life) letOthersWrite() {
 			failf("the volume has grown over the checksums, and the disk keeps them: %+v, %v", plan, err)
 		}
 		l.growBy(regionBlocks)
+		l.lose(l.used)
+		l.firstCapacity = l.meta.Capacity
 	}
 	if takesArea || !hasLabel { // Nothing says any more that the disk wants checksums, so an administrator adds them.
 		l.editMeta(func(f *mdfile.File) { f.Super.Seal = md.SealWanted })
@@ -108,7 +121,11 @@ func (l *life) letOthersWrite() {
 // growBy moves the meta data. The new area may lie across the old one, with its indexes at other places or at the same.
 func (l *life) growBy(blocks uint64) {
 	l.tracef("the disk grows by %d blocks", blocks)
-	f, err := l.openMeta().Move(l.meta.Capacity + blocks*blockBytes)
+	l.resize(l.meta.Capacity + blocks*blockBytes)
+}
+
+func (l *life) resize(capacity uint64) {
+	f, err := l.openMeta().Move(capacity)
 	check("move the meta data", err)
 	l.meta, l.mayLoseSeal = f.Place, true
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/urbd/urbd/replication/checksum"
+	"github.com/urbd/urbd/replication/look"
 )
 
 // This file draws the places of a life, and the requests.
@@ -19,15 +20,22 @@ const (
 // drawPlaces chooses where the life has data. Many places lie across the end of a page or of a region.
 func (l *life) drawPlaces() {
 	end := l.plan.Start / blockBytes
-	l.places = []uint64{0, end - placeBlocks}
+	l.end, l.places = end, []uint64{0, end - placeBlocks}
 	for range []int{1, 6, 30, 90}[l.dice.IntN(4)] {
 		unit := []uint64{1, pageBlocks, regionBlocks}[l.dice.IntN(3)]
 		at := l.dice.Uint64N(end) / unit * unit
 		l.places = append(l.places, min(max(at, placeBlocks)-l.dice.Uint64N(placeBlocks), end-placeBlocks))
 	}
+	for _, first := range l.places[:len(l.places)/4+1] { // One read may ask twice, and two regions may share a bit of the label.
+		for _, twin := range []uint64{first + look.QuestionBlocks, first % (zoneCount * regionBlocks), first + zoneCount*regionBlocks} {
+			if twin != first && twin+placeBlocks <= end {
+				l.places = append(l.places, twin)
+			}
+		}
+	}
 	for _, first := range l.places {
 		for n := range uint64(placeBlocks) {
-			l.used = append(l.used, first+n)
+			l.used, l.known[first+n] = append(l.used, first+n), new(knowledge)
 		}
 	}
 	slices.Sort(l.used)
@@ -64,19 +72,23 @@ func isChange(k checksum.Kind) bool {
 // request is one that has not ended.
 type request struct {
 	checksum.Request
-	hadSums     []uint64 // These of its blocks had to have a sum at its start.
-	isOverlaid  bool     // Another request has changed one of its blocks meanwhile.
-	isUpset     bool     // An error may have kept it from giving sums.
-	mayBeStale  bool     // The disk has dropped its cache meanwhile.
-	hasBadEdge  bool     // The disk has failed to read a block of which it wants a part.
-	misread     []uint64
-	hasMismatch bool
+	hadSums                []uint64 // These of its blocks had to have a sum at its start.
+	hadHints               []uint64 // These had to have their sum at least as a hint.
+	isOverlaid             bool     // Another request has changed one of its blocks meanwhile.
+	sharedFirst, sharedEnd uint64   // The blocks of those requests lie between these.
+	wasRotten              bool
+	isUpset                bool // An error may have kept it from giving sums.
+	mayBeStale             bool // The disk has dropped its cache meanwhile.
+	hasBadEdge             bool // The disk has failed to read a block of which it wants a part.
+	misread                []uint64
+	hasMismatch            bool
 }
 
 var kinds = []checksum.Kind{
 	checksum.Write, checksum.Write, checksum.Write, checksum.Write, checksum.Write, checksum.Write, checksum.Write, checksum.Write,
 	checksum.Read, checksum.Read, checksum.Read, checksum.Read, checksum.Examine, checksum.Learn, checksum.Learn, checksum.FindHole,
 	checksum.Discard, checksum.WriteZeroes, checksum.Clear, checksum.Lookup, checksum.Forget, checksum.Survey, checksum.Probe,
+	checksum.Read, checksum.Read, checksum.Vouch,
 }
 
 // startAny starts a request, often at the place of the last one.
@@ -85,18 +97,36 @@ func (l *life) startAny() {
 		l.place = l.places[l.dice.IntN(len(l.places))]
 	}
 	r := checksum.Request{Kind: kinds[l.dice.IntN(len(kinds))], FUA: l.chance(0.1)}
+	if l.chance(0.015) {
+		r.Kind = checksum.Relearn
+	}
 	step := uint64(blockBytes)
-	if r.Kind != checksum.Lookup && l.chance(0.25) {
+	if r.Kind != checksum.Lookup && r.Kind != checksum.Vouch && l.chance(0.25) {
 		step = sectorBytes
 	}
 	steps := placeBlocks * blockBytes / step
 	first := l.dice.Uint64N(steps)
 	from, end := l.place*blockBytes+first*step, l.place*blockBytes+(first+1+l.dice.Uint64N(steps-first))*step
 	switch r.Kind {
-	case checksum.Read, checksum.Examine, checksum.Learn, checksum.Write:
+	case checksum.Examine, checksum.Learn, checksum.Vouch:
+	case checksum.Write:
+		if l.chance(0.1) {
+			l.guard.Prepare(l.places[l.dice.IntN(len(l.places))] * blockBytes)
+		}
+	case checksum.Read:
+		if l.known[l.place+look.QuestionBlocks] != nil && l.chance(0.2) {
+			end = min(end+look.QuestionBlocks*blockBytes, l.end*blockBytes)
+		}
+	case checksum.Forget:
+		if l.chance(0.1) {
+			from, end = l.widen(from, end, checksum.PageBytes)
+		}
+	case checksum.Relearn:
+		r = l.lessonOf(from / blockBytes)
+		from, end = r.Off, r.Off+uint64(r.Bytes)
 	case checksum.Survey:
 		from = from / checksum.RegionBytes * checksum.RegionBytes
-		end = from
+		end = from + blockBytes
 	case checksum.Lookup:
 		from, end = l.widen(from, end, checksum.MostBytes)
 	default:
@@ -106,6 +136,11 @@ func (l *life) startAny() {
 	l.start(r)
 }
 
+// lessonOf returns the Relearn of a block's page.
+func (l *life) lessonOf(n uint64) checksum.Request {
+	return checksum.Request{Kind: checksum.Relearn, Off: n / pageBlocks * checksum.PageBytes, Bytes: checksum.PageBytes}
+}
+
 // widen makes some ranges larger, up to the given number of bytes.
 func (l *life) widen(from, end, most uint64) (uint64, uint64) {
 	if l.chance(0.7) {
@@ -113,7 +148,7 @@ func (l *life) widen(from, end, most uint64) (uint64, uint64) {
 	}
 	more := (most - (end - from)) / blockBytes
 	before := l.dice.Uint64N(more + 1)
-	after := min(more-before, (l.plan.Start-end)/blockBytes)
+	after := min(more-before, (l.end*blockBytes-end)/blockBytes)
 	return from - min(before, from/blockBytes)*blockBytes, end + after*blockBytes
 }
 
@@ -130,15 +165,20 @@ func (l *life) start(asked checksum.Request) {
 				copy(r.Mem[at:], l.newValue())
 			}
 		}
-	case checksum.Learn: // All good disks have agreed on these blocks.
-		for _, n := range l.usedIn(&r.Request) {
-			l.disk.block(n).heal()
-		}
-		fallthrough
-	case checksum.Read, checksum.Examine:
+	case checksum.Read, checksum.Examine, checksum.Learn, checksum.Vouch:
 		r.Mem = make([]byte, r.Bytes)
 	case checksum.Lookup:
 		r.Mem = make([]byte, r.Bytes/blockBytes*checksum.SumBytes)
+	}
+	if l.learnsBlindly(r) {
+		for _, n := range l.usedIn(&r.Request) {
+			if b := l.disk.block(n); b.isRotten() {
+				b.heal()
+				for _, other := range l.requests {
+					other.misread = append(other.misread, n)
+				}
+			}
+		}
 	}
 	l.tracef("request %d: %s", r.ID, describeRange(&r.Request))
 	l.noteStart(r)
@@ -163,31 +203,55 @@ func (l *life) Finish(id uint64, result checksum.Result) {
 	r := l.requests[i]
 	l.requests = slices.Delete(l.requests, i, i+1)
 	l.tracef("end of request %d: %+v", id, result)
-	l.lastResult = result
+	l.lastResult, l.lastMem = result, r.Mem
 	l.judge(r, result)
 	if l.isLoaded && l.chance(0.1) {
 		l.startAny()
 	}
 }
 
-// isLearning reports whether a request to Learn has one of these blocks. Nothing can keep it from learning what it reads.
-func (l *life) isLearning(x *checksum.Request) bool {
-	return slices.ContainsFunc(l.requests, func(r *request) bool { return r.Kind == checksum.Learn && overlap(&r.Request, x) })
+// learnsBlindly reports whether nothing can keep a request from learning what it reads. The life has no rot there: all good
+// disks have agreed on the blocks of a request to Learn.
+func (l *life) learnsBlindly(r *request) bool {
+	return r.Kind == checksum.Learn || r.Kind == checksum.Relearn && l.isFinal
 }
 
-// rot has a sector of the present place read as another value, or its whole block as zeroes.
+// isLearning reports whether such a request has one of these blocks.
+func (l *life) isLearning(x *checksum.Request) bool {
+	return slices.ContainsFunc(l.requests, func(r *request) bool { return l.learnsBlindly(r) && overlap(&r.Request, x) })
+}
+
+func (r *request) has(block uint64) bool {
+	first, end := touched(&r.Request)
+	return first <= block && block < end
+}
+
+func (l *life) isWantedBy(kind checksum.Kind, n uint64) bool {
+	return slices.ContainsFunc(l.requests, func(r *request) bool { return r.Kind == kind && r.has(n) })
+}
+
+func (l *life) isWantedByChange(n uint64) bool {
+	return slices.ContainsFunc(l.requests, func(r *request) bool { return isChange(r.Kind) && r.has(n) })
+}
+
+// rot has a sector of the present place read as another value, or its whole block as zeroes. Zeroes might fit the entry of
+// a block whose sum was never stored.
 func (l *life) rot() {
 	n := l.place + l.dice.Uint64N(placeBlocks)
 	if l.isLearning(&checksum.Request{Off: n * blockBytes, Bytes: blockBytes}) {
 		return
 	}
 	l.tracef("block %d rots", n)
+	for _, r := range l.requests {
+		r.wasRotten = r.wasRotten || r.has(n)
+	}
 	b := l.disk.block(n)
-	if b.isZero(false) || l.chance(0.7) {
-		b[l.dice.IntN(blockSectors)].rot = l.newValue()
+	if b.isZero(false) || !l.known[n].isRight || l.chance(0.7) {
+		b.sectors[l.dice.IntN(blockSectors)].rot = l.newValue()
 		return
 	}
-	for i := range b {
-		b[i].rot = []byte{}
+	for i := range b.sectors {
+		b.sectors[i].rot = []byte{}
 	}
+	b.hasZeroRot = true
 }

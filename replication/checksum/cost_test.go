@@ -1,0 +1,75 @@
+package checksum
+
+import (
+	"bytes"
+	"math/rand/v2"
+	"testing"
+)
+
+// attachLarge returns a slow disk of 256 GiB whose Guard has read no index.
+func attachLarge() *plainDisk {
+	a, _ := AreaBelow(256 << 30)
+	d := newPlainDisk(Plan{Area: a, Seal: 7, IsBlank: true})
+	d.isSlow, d.taken = true, -10000
+	return d
+}
+
+// waits returns how many waits for the disk in a row a request takes.
+func (d *plainDisk) waits(kind Kind, off uint64) (n int) {
+	clear(d.results)
+	d.g.Start(&Request{ID: 1, Kind: kind, Off: off, Bytes: BlockBytes, Mem: bytes.Repeat([]byte{1}, BlockBytes)})
+	for ; len(d.results) == 0; n++ {
+		d.round()
+	}
+	return n
+}
+
+func TestWaitsInARow(t *testing.T) {
+	d := attachLarge()
+	want := func(what string, got, want int) {
+		if got != want {
+			t.Errorf("%s waits %d times, want %d", what, got, want)
+		}
+	}
+	want("a write to a closed region", d.waits(Write, 0), 2)
+	for d.now < 120e9 {
+		d.now = d.g.NextTimer()
+		for d.g.Tick(); len(d.queue) > 0; {
+			d.round()
+		}
+	}
+	want("a write to a region that was idle for two minutes", d.waits(Write, PageBytes), 1)
+	d.g.Prepare(RegionBytes)
+	d.round()
+	want("a write whose region was opened beside the activity log", d.waits(Write, RegionBytes), 1)
+	want("a read whose index and page are not in memory", d.waits(Read, 2*RegionBytes), 1)
+}
+
+func TestRandomWritesShareTheirOpenings(t *testing.T) {
+	const writes, depth = 300, 32
+	d, dice, data := attachLarge(), rand.New(rand.NewPCG(1, 1)), bytes.Repeat([]byte{1}, BlockBytes)
+	for started := 0; len(d.results) < writes; d.round() {
+		for ; started < writes && started-len(d.results) < depth; started++ {
+			off := dice.Uint64N(d.g.Bytes()/BlockBytes) * BlockBytes
+			d.g.Start(&Request{ID: uint64(started), Kind: Write, Off: off, Bytes: BlockBytes, Mem: data})
+		}
+	}
+	if t.Logf("%d writes of the label", d.writes-writes); d.writes-writes > writes/10 {
+		t.Errorf("%d writes take %d writes of the label", writes, d.writes-writes)
+	}
+}
+
+func TestReadsAndWritesDoNotAllocate(t *testing.T) {
+	d, data := newPlainDisk(testPlan(t)), bytes.Repeat([]byte{1}, 4*BlockBytes)
+	requests := []Request{
+		{Kind: Write, Bytes: 4 * BlockBytes, Mem: data},
+		{Kind: Write, Off: PageBytes - BlockBytes, Bytes: 4 * BlockBytes, Mem: data},
+		{Kind: Read, Bytes: 4 * BlockBytes, Mem: data},
+		{Kind: Read, Off: PageBytes - 512, Bytes: 2 * BlockBytes, Mem: data[:2*BlockBytes]},
+	}
+	for i := range requests {
+		if n := testing.AllocsPerRun(20, func() { d.g.Start(&requests[i]) }); n != 0 {
+			t.Errorf("request %d allocates %v times", i, n)
+		}
+	}
+}

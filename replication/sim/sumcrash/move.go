@@ -1,0 +1,70 @@
+package sumcrash
+
+import (
+	"github.com/urbd/urbd/replication/checksum"
+	"github.com/urbd/urbd/replication/md"
+	"github.com/urbd/urbd/replication/md/mdfile"
+)
+
+// This file moves the sums when the disk gets another size.
+
+func (l *life) drawGrowth() uint64 {
+	return []uint64{1, indexSpacing, 2 * indexSpacing, 1000, regionBlocks}[l.dice.IntN(5)]
+}
+
+// planFor returns a plan with a new seal for a disk of so many bytes.
+func (l *life) planFor(capacity uint64) checksum.Plan {
+	layout, err := md.DefaultShape(md.Internal, capacity, 1).Layout()
+	check("lay the meta data out", err)
+	area, _ := mdfile.SumsArea(md.V09, layout, mdfile.Needs{})
+	return *mdfile.NewSums(area, md.DrawSeal(l.dice.Uint64()))
+}
+
+func (l *life) storeSeal(seal md.Seal) {
+	l.editMeta(func(f *mdfile.File) { f.Super.Seal = seal })
+	l.mayLoseSeal = !seal.IsDrawn()
+}
+
+// move has the disk grow below the running Guard. A crash may come before the end.
+func (l *life) move() {
+	if l.movingTo != nil || l.isHuge() {
+		return
+	}
+	l.storeSeal(md.SealWanted)
+	l.growBy(l.drawGrowth() + 16)
+	to := l.planFor(l.meta.Capacity)
+	l.movingTo = &to
+	l.settling++
+	l.guard.Move(to, func(errno int32) {
+		l.tracef("end of the move: errno %d", errno)
+		if l.settling--; errno == checksum.ErrnoStopped {
+			return
+		}
+		if l.plan.Area, l.movingTo = to.Area, nil; errno == 0 {
+			l.Cover["a move under load"]++
+			l.storeSeal(md.Seal(to.Seal))
+		}
+	})
+}
+
+// moveStored has a disk without a Guard grow, or shrink to its first size.
+func (l *life) moveStored() {
+	if l.mayLoseSeal || l.isHuge() {
+		return
+	}
+	l.readPlan()
+	capacity := l.firstCapacity
+	if capacity == l.meta.Capacity || l.chance(0.3) {
+		l.growBy(l.drawGrowth() + 16)
+		capacity = l.meta.Capacity
+	}
+	to := l.planFor(capacity)
+	l.tracef("the stored sums move to %+v", to.Area)
+	check("move the sums", checksum.MoveStored(l.plan, to, &l.disk))
+	if capacity < l.meta.Capacity {
+		l.Cover["a disk shrinks"]++
+		l.resize(capacity)
+		l.doubt(l.usedBetween((to.Start/blockBytes-1)/regionBlocks*regionBlocks, l.end))
+	}
+	l.storeSeal(md.Seal(to.Seal))
+}
