@@ -2,6 +2,7 @@ package scrub
 
 import (
 	"context"
+	"errors"
 	"math/bits"
 	"sync"
 	"time"
@@ -264,7 +265,7 @@ func (s *learner) compare(ctx context.Context, at uint64) error {
 		if err := s.paced(ctx, at, func() error { failed = s.k.res.Mend(ctx, s.volume, page); return nil }); err != nil {
 			return err
 		}
-		if _, passes := whyWaiting(failed); passes {
+		if errors.Is(failed, mend.ErrInterrupted) || errors.Is(failed, mend.ErrNotPrimary) {
 			return nil // The page stays a suspect.
 		}
 	}
