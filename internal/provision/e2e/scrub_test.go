@@ -42,7 +42,7 @@ func TestManual_Scrub(t *testing.T) {
 	enter("urbdadm scrub demo --undo --keep alpha", "0")
 	enter("urbdadm scrub demo --undo --id "+first, "1") // The blocks have other contents by now.
 	rot("8")
-	enter("urbdadm scrub demo/0 --keep beta --offset 32768 --length 8K", "0", "repaired: 2 blocks")
+	enter("urbdadm scrub demo/0 --keep beta --offset 32768 --length 8K", "0", "mended: 2 blocks") // They have checksums by now.
 	enter("urbdadm scrub demo/0 --keep beta --offset 7341056", "0", "are equal")
 	enter("urbdadm scrub demo --stop", "0", "No scrub is under way")
 	enter("urbdadm scrub all", "0", "All copies are equal")
