@@ -20,7 +20,7 @@ func (q *request) checksums() Result {
 	}
 	backend, ok := q.backend.(checksummer)
 	switch {
-	case !ok || p.Change > genl.ChecksumsOffer:
+	case !ok || p.Change > genl.ChecksumsMove:
 		return Fail(genl.ErrInvalidRequest, "this daemon cannot do that with checksums")
 	case q.dev.Disk == nil && p.Change != genl.ChecksumsOffer:
 		return Code(genl.ErrNoDisk)

@@ -44,7 +44,7 @@ const (
 	CmdNewCurrentUUID // Vol, ClearBitmap, Force (force-resync)
 	CmdVerify         // Peer, Vol, Start, Stop
 	CmdResyncAfter    // Vol, Force. With Force, the volume's resyncs wait for another resync.
-	CmdResize         // Vol, Size, Force (assume peer has space), NoResync (assume clean), Capacity, Asked, IsTrial
+	CmdResize         // Vol, Size, Force (assume peer has space), NoResync (assume clean), Capacity, Asked, IsTrial, KeepsSize
 	// Vol, Force, Block. With Force, the volume has a block device that cannot be resized. Without, it has
 	// none any more.
 	CmdPin
@@ -105,6 +105,7 @@ type Command struct {
 	Client      bool   // For a new volume or a detach: the volume is meant to have no disk.
 	Asked       bool   // The command answers Effects.Resize.
 	IsTrial     bool   // For resize: only make the checks that come before any change.
+	KeepsSize   bool   // For resize: only move the meta data. A peer that has asked goes on waiting.
 	InUse       bool   // With Asked: the backing device has more room, but the block device is in use and cannot grow.
 	Auto        bool   // For primary: an opener of the device wants the promotion, not an administrator.
 	Undo        bool   // For secondary: undo the last promotion, which failed before anybody could open a device.

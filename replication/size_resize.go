@@ -39,6 +39,9 @@ func (d *Device) resize(cmd *Command) {
 		return
 	}
 	switch {
+	case cmd.KeepsSize:
+		d.takeCapacity(cmd, func() { d.c.reply(cmd.ID, state.SSSuccess, "") })
+		return
 	case cmd.Asked && (d.sizing.measuring || d.c.speaks9()):
 		d.makeRoom(cmd)
 		return

@@ -128,7 +128,7 @@ func (r *resource) resize(ctx context.Context, v *volume, p *genl.ResizeParms, a
 	cmd := &replication.Command{Kind: replication.CmdResize, Vol: int(v.number), Size: sectors(p.Size), Force: p.Force,
 		NoResync: p.NoResync, Capacity: k, Asked: asked}
 	hadSums := b.Sums != nil
-	if res = r.stopSumsForResize(v, b, *cmd); !res.Succeeded() {
+	if res = r.fitSumsToResize(v, b, *cmd); !res.Succeeded() {
 		return r.refitDevice(ctx, v, removed, res)
 	}
 	if !b.MD.Super.Seal.WantsSums() {

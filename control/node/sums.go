@@ -16,8 +16,9 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file starts and stops the checksums of an attached disk. Every change is one sequence:
+// This file starts, moves and stops the checksums of an attached disk. Every change is one of two sequences:
 //
+//	another seal is stable -> the meta data move -> the engine moves the checksums -> a new seal is stable
 //	another seal is stable -> the engine stops -> (a resize, or nothing) -> a new seal is stable -> the engine starts
 //
 // So no data are written unchecked while the superblock has the seal of the label. The caller of each function has the
@@ -37,13 +38,18 @@ func (r *resource) startSums(e *engine.Engine, v *volume, b *bind.Backing, plan 
 	if err := e.StartSums(r.life, uint16(v.number), *plan); err != nil {
 		return err
 	}
-	b.Sums = plan
-	r.noteSums(v, plan.Area.Start)
-	b.Data.NoteWritesBelow(plan.Area.Start)
+	r.useSums(v, b, plan)
 	if plan.IsNew {
 		r.log.Info().Uint32("volume", v.number).Msg("the checksums of the disk begin anew")
 	}
 	return nil
+}
+
+// useSums notes the plan that the engine has now.
+func (r *resource) useSums(v *volume, b *bind.Backing, plan *checksum.Plan) {
+	b.Sums = plan
+	r.noteSums(v, plan.Area.Start)
+	b.Data.NoteWritesBelow(plan.Area.Start)
 }
 
 // stopSums stores a seal that is not drawn, and ends the checksums if the disk has any. The disk offers as much as before.
@@ -113,18 +119,56 @@ func (r *resource) takeSpareRoom(v *volume) {
 	}
 }
 
-// stopSumsForResize ends the checksums if the resize changes their area, or needs it. A resize that the core would
-// refuse at once leaves them alone.
-func (r *resource) stopSumsForResize(v *volume, b *bind.Backing, resize replication.Command) control.Result {
-	k := resize.Capacity
-	if b.Sums == nil || k.Layout == b.MD.Layout && k.MaxSize.Bytes() == b.Sums.Area.Start {
+// fitSumsToResize comes before a resize. It moves the checksums to the end of a disk that has grown. It ends them if the
+// volume or the other meta data need their area. A resize that the core would refuse at once leaves them alone.
+func (r *resource) fitSumsToResize(v *volume, b *bind.Backing, resize replication.Command) control.Result {
+	area := sumsAreaOf(resize.Capacity)
+	if b.Sums == nil || area == b.Sums.Area {
 		return control.OK()
 	}
-	resize.IsTrial = true
-	if res := r.command(r.life, &resize); !res.Succeeded() {
+	trial := resize
+	trial.IsTrial = true
+	if res := r.command(r.life, &trial); !res.Succeeded() {
 		return res
 	}
+	if canMoveSums(b, area) {
+		return r.moveSums(v, b, resize)
+	}
 	return r.stopSums(v, b, md.SealWanted)
+}
+
+// sumsAreaOf returns what a capacity leaves for checksums. That area is empty if the volume may take all the room.
+func sumsAreaOf(k *replication.Capacity) checksum.Area {
+	return checksum.Area{Start: k.MaxSize.Bytes(), End: k.Layout.Bitmap}
+}
+
+// canMoveSums reports whether the checksums of a disk can go to an area while it is in use.
+func canMoveSums(b *bind.Backing, to checksum.Area) bool {
+	return b.Sums != nil && to.Start < to.End && to != b.Sums.Area && to.Start >= b.Sums.Start && to.End >= b.Sums.End
+}
+
+// moveSums moves the meta data to the layout of a resize, and then the checksums, which may take the old place of the meta
+// data. The disk offers as much as before, and checks its reads all the while.
+func (r *resource) moveSums(v *volume, b *bind.Backing, resize replication.Command) control.Result {
+	oldSeal, k := b.MD.Super.Seal, *resize.Capacity
+	plan := mdfile.NewSums(sumsAreaOf(&k), md.DrawSeal(rand.Uint64()))
+	if res := r.storeSeal(v, b, md.SealWanted, 0); !res.Succeeded() {
+		return res
+	}
+	k.MaxSize = unit.SectorsOf(b.Sums.Start)
+	resize.Capacity, resize.KeepsSize = &k, true
+	if res := r.command(r.life, &resize); !res.Succeeded() && !r.hasMetaDataAt(v, &k) {
+		r.storeSeal(v, b, oldSeal, 0) // If this fails too, the next attach draws another seal.
+		return res
+	}
+	b.Adopt(&k)
+	r.noteSize(v, b)
+	if err := r.currentEngine().MoveSums(r.life, uint16(v.number), *plan); err != nil {
+		r.log.Warn().Err(err).Uint32("volume", v.number).Msg("the checksums could not be moved to the end of the disk, and begin anew")
+		return r.stopSums(v, b, md.SealWanted)
+	}
+	r.useSums(v, b, plan)
+	return r.storeSeal(v, b, md.Seal(plan.Seal), 0)
 }
 
 // resumeSumsAfterResize follows each resize, whether it has succeeded or not.

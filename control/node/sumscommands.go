@@ -22,6 +22,8 @@ func (n *Node) ChangeChecksums(ctx context.Context, minor uint32, change genl.Ch
 			return r.offerSums(v, b)
 		case b == nil:
 			return control.Code(genl.ErrNoDisk)
+		case change == genl.ChecksumsMove:
+			return r.moveSumsEarly(v, b)
 		case change == genl.ChecksumsAdd:
 			return r.addSums(v, b)
 		case change == genl.ChecksumsForget:
@@ -75,6 +77,21 @@ func (r *resource) offerSums(v *volume, b *bind.Backing) control.Result {
 		return control.OK()
 	}
 	return r.storeSeal(v, b, md.SealWanted, 0)
+}
+
+// moveSumsEarly does the part of a resize that takes long, while no peer waits for it.
+func (r *resource) moveSumsEarly(v *volume, b *bind.Backing) control.Result {
+	if res := r.offerSums(v, b); !res.Succeeded() {
+		return res
+	}
+	k, err := b.Capacity(b.MD.Super.Ring, r.needsOf(v))
+	if err != nil {
+		return openFailed(err)
+	}
+	if !canMoveSums(b, sumsAreaOf(k)) {
+		return control.OK()
+	}
+	return r.fitSumsToResize(v, b, replication.Command{Kind: replication.CmdResize, Vol: int(v.number), Capacity: k})
 }
 
 // addSums gives a disk checksums. A disk without the room notes the wish, so that the volume does not take the room

@@ -77,7 +77,7 @@ func (c *change) prepareGrowth() error {
 func (a *agent) prepareSums() error {
 	r, err := a.state()
 	for _, v := range attachedVolumes(r) {
-		client.PrepareChecksums(context.Background(), uint32(v.Minor), genl.ChecksumsOffer)
+		client.PrepareChecksums(context.Background(), uint32(v.Minor), genl.ChecksumsMove)
 	}
 	return err
 }

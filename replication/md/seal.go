@@ -23,3 +23,6 @@ func (s Seal) IsDrawn() bool { return s > SealDeclined }
 
 // WantsSums reports whether the disk has checksums, or gets them as soon as it has the room.
 func (s Seal) WantsSums() bool { return s == SealWanted || s.IsDrawn() }
+
+// Next returns the seal for checksums that have moved. It is as random as s, which is drawn.
+func (s Seal) Next() Seal { return DrawSeal(uint64(s) + 1) }

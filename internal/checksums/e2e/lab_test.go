@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"testing"
 	"time"
 
@@ -54,7 +55,7 @@ func sealOf(t *testing.T, n *native.Node) md.Seal {
 // request reads or writes one block of the volume on a Primary.
 func request(t *testing.T, n *native.Node, command uint16, at int64, data []byte) error {
 	t.Helper()
-	c, err := native.Dial(n.Socket(native.Minor(0, 0)))
+	c, err := native.Dial(n.Socket(native.Minor(slices.Index([]string{"alpha", "beta"}, n.Name), 0)))
 	must(t, err)
 	defer c.Close()
 	return c.Do(command, 0, at, data)

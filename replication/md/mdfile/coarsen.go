@@ -26,12 +26,19 @@ func (f *File) Coarsen(bytesPerBit uint32) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := f.carrySums(to, func() error { return f.coarsenTo(to) }); err != nil {
+		return nil, err
+	}
+	return to, nil
+}
+
+func (f *File) coarsenTo(to *File) error {
 	old := make([]byte, f.Layout.BitmapRoom)
 	if _, err := f.Device.ReadAt(old, int64(f.Layout.Bitmap)); err != nil {
-		return nil, fmt.Errorf("reading the bitmap: %w", err)
+		return fmt.Errorf("reading the bitmap: %w", err)
 	}
 	folded := make([]byte, to.Layout.BitmapRoom)
-	fold(folded, old[:f.bitmapBytes()], uint64(sb.MaxPeers), uint64(bytesPerBit/f.Super.BytesPerBit))
+	fold(folded, old[:f.bitmapBytes()], uint64(f.Super.MaxPeers), uint64(to.Super.BytesPerBit/f.Super.BytesPerBit))
 
 	// The new bitmap takes the end of the old one's place. As in AddSlots, their union is right in both layouts.
 	union := old[to.Layout.Bitmap-f.Layout.Bitmap:]
@@ -39,18 +46,18 @@ func (f *File) Coarsen(bytesPerBit uint32) (*File, error) {
 		union[i] |= folded[i]
 	}
 	if err := to.put(union, to.Layout.Bitmap); err != nil {
-		return nil, err
+		return err
 	}
 	if err := to.Store(); err != nil {
-		return nil, err
+		return err
 	}
 	if err := to.put(folded, to.Layout.Bitmap); err != nil {
-		return nil, err
+		return err
 	}
 	if err := to.Device.Sync(); err != nil {
-		return nil, fmt.Errorf("syncing the bitmap: %w", err)
+		return fmt.Errorf("syncing the bitmap: %w", err)
 	}
-	return to, nil
+	return nil
 }
 
 // fold sets a bit of to for each run of factor bits of from in which one is set.

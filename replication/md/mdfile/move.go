@@ -10,7 +10,7 @@ import (
 )
 
 // Move moves internal meta data to the end of a device that has grown to capacity bytes since f was written. The
-// agreed size does not change, so the volume grows only at the next attach.
+// agreed size does not change, so the volume grows only at the next attach. The checksums move too.
 //
 // Move reads the bitmap at its old offset. drbdmeta 9.22 uses the new offset instead, which shifts the bits if the
 // size of the bitmap area has changed.
@@ -31,41 +31,48 @@ func (f *File) Move(capacity uint64) (*File, error) {
 		return nil, errors.New("the device has grown by less than its bitmap would, so the meta data would overwrite the end of the data; " +
 			"nothing was changed. Grow the device by another MiB")
 	}
+	if err := f.carrySums(to, func() error { return f.moveTo(to) }); err != nil {
+		return nil, err
+	}
+	return to, nil
+}
+
+func (f *File) moveTo(to *File) error {
 	bitmap := f.bitmapBytes()
 	if f.Super.EffectiveSize == 0 { // Without an agreed size, any part of the bitmap area may matter.
 		bitmap = min(f.Layout.BitmapRoom, to.Layout.BitmapRoom)
 	}
 	parts, err := f.readParts(bitmap)
 	if err != nil {
-		return nil, fmt.Errorf("reading the old meta data: %w", err)
+		return fmt.Errorf("reading the old meta data: %w", err)
 	}
 	log := make([]byte, f.Layout.ALBytes)
 	if _, err := f.Device.ReadAt(log, int64(f.Layout.AL)); err != nil {
-		return nil, fmt.Errorf("reading the old meta data: %w", err)
+		return fmt.Errorf("reading the old meta data: %w", err)
 	}
 	if to.Layout.Bitmap < f.Layout.Superblock+md.BlockSize {
 		for _, void := range []File{*f, *to} {
 			void.Super.VoidBitmap()
 			if err := void.Store(); err != nil {
-				return nil, err
+				return err
 			}
 		}
 	}
 	if err := to.zero(to.Layout.Bitmap, to.Layout.BitmapRoom); err != nil {
-		return nil, fmt.Errorf("clearing the new bitmap: %w", err)
+		return fmt.Errorf("clearing the new bitmap: %w", err)
 	}
 	for _, p := range parts {
 		if err := to.put(p.data, to.Layout.Bitmap+p.offset); err != nil {
-			return nil, err
+			return err
 		}
 	}
 	if err := to.put(log, to.Layout.AL); err != nil {
-		return nil, err
+		return err
 	}
 	if err := to.Store(); err != nil {
-		return nil, err
+		return err
 	}
-	return to, f.vacate(to)
+	return f.vacate(to)
 }
 
 // fillVoidBitmap sets all bits in all slots, and then clears the flags that have asked for that.

@@ -49,9 +49,9 @@ func (f *File) AddSlots(slots uint32, capacity uint64) (*File, error) {
 		return nil, fmt.Errorf("reading the bitmap: %w", err)
 	}
 	if to.Layout.Superblock == f.Layout.Superblock {
-		return to, w.inPlace()
+		return to, f.carrySums(to, w.inPlace)
 	}
-	return to, w.atNewEnd()
+	return to, f.carrySums(to, w.atNewEnd)
 }
 
 func (f *File) internal() bool { return f.Placement == md.Internal || f.Placement == md.FlexInternal }

@@ -55,7 +55,7 @@ func newWithSums(t *testing.T) *withSums {
 }
 
 func TestWhatAnAttachMakesOfChecksums(t *testing.T) {
-	const kept, anew, wanted, none = "kept", "anew", "wanted", "none"
+	const kept, moved, anew, wanted, none = "kept", "moved", "anew", "wanted", "none"
 	whole := unit.SectorsOf(sumsDisk - 40<<10)
 	foreign := func(d *withSums) { d.edit(func(f *File) { f.Super.Seal = md.NoSeal }) }
 	filled := func(d *withSums) { d.edit(func(f *File) { f.Super.EffectiveSize = whole }) }
@@ -76,10 +76,14 @@ func TestWhatAnAttachMakesOfChecksums(t *testing.T) {
 		{"the size fits", func(*withSums) {}, unit.SectorsOf(sumsStart), kept},
 		{"the size needs them", func(*withSums) {}, unit.SectorsOf(sumsStart) + 1, wanted},
 		{"the size is too large anyway", func(*withSums) {}, whole + 1, kept},
-		{"the disk has grown", grown, 0, anew},
+		{"the disk has grown", grown, 0, moved},
 		{"a full disk has grown", func(d *withSums) { filled(d); grown(d) }, 0, anew},
 		{"more slots", func(d *withSums) { d.must(d.open().AddSlots(7, sumsDisk)) }, 0, wanted},
-		{"more slots on a larger disk", func(d *withSums) { d.must(d.open().AddSlots(7, sumsDisk+1<<20)) }, 0, anew},
+		{"more slots on a larger disk", func(d *withSums) { d.must(d.open().AddSlots(7, sumsDisk+1<<20)) }, 0, moved},
+		{"more slots beside a smaller volume", func(d *withSums) {
+			d.edit(func(f *File) { f.Super.EffectiveSize /= 2 })
+			d.must(d.open().AddSlots(7, sumsDisk))
+		}, 0, moved},
 		{"to v08 and back", func(d *withSums) {
 			for _, convert := range []func(*md.Superblock) (md.Superblock, error){
 				func(sb *md.Superblock) (md.Superblock, error) { return sb.ToV08(true) },
@@ -112,6 +116,8 @@ func TestWhatAnAttachMakesOfChecksums(t *testing.T) {
 				got = anew
 			case !plan.IsNew && plan.Seal == firstSeal:
 				got = kept
+			case !plan.IsNew && plan.IsBlank:
+				got = moved
 			}
 			if got != c.want {
 				t.Errorf("got %q, want %q: %+v beside the seal %x", got, c.want, plan, stored.Seal)

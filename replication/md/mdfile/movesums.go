@@ -1,0 +1,48 @@
+package mdfile
+
+import (
+	"cmp"
+
+	"github.com/urbd/urbd/replication/checksum"
+	"github.com/urbd/urbd/replication/md"
+	"github.com/urbd/urbd/replication/unit"
+)
+
+// This file takes the checksums of a disk that is down along when its other meta data get another layout.
+//
+// No superblock has a drawn seal while the checksums move, and the new seal is stored last. So after an interruption the
+// next attach draws another seal, under which nothing that was stored can raise an alarm.
+
+// carrySums calls change, which replaces the meta data f by to and stores the superblock of to. The checksums move before
+// that if the new meta data take a part of their area, and afterwards otherwise.
+func (f *File) carrySums(to *File, change func() error) error {
+	from := f.StoredSums()
+	if from == nil || to.Layout.Bitmap == f.Layout.Bitmap {
+		return change()
+	}
+	to.Super.Seal = md.SealWanted
+	used := cmp.Or(f.Super.EffectiveSize, unit.SectorsOf(from.Start)) // A disk that was never attached may have data anywhere.
+	area, fits := SumsArea(md.V09, to.Layout, Needs{Used: used})
+	plan := NewSums(area, f.Super.Seal.Next())
+	// Checksums that cannot be moved, as across a bad sector, are learnt again. That must not keep the disk from use.
+	move := func() bool { return fits && checksum.MoveStored(*from, *plan, f.Device) == nil }
+
+	isMoved, goesDown := false, to.Layout.Bitmap < f.Layout.Bitmap
+	if goesDown {
+		f.Super.Seal = md.SealWanted
+		if err := f.Store(); err != nil {
+			return err
+		}
+		isMoved = move()
+	}
+	if err := change(); err != nil {
+		return err
+	}
+	if !goesDown {
+		isMoved = move()
+	}
+	if isMoved {
+		to.Super.Seal = md.Seal(plan.Seal)
+	}
+	return to.Store()
+}
