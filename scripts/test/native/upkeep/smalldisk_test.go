@@ -41,7 +41,7 @@ func TestReplacementTooSmall(t *testing.T) {
 			adm(a, "primary r0")
 			b.Run("truncate", "-s", "12M", "/run/small")
 			configure(t, b, b.Disk(0).Path+";", "/run/small;")
-			b.Run("urbdmeta", "--force", "-", "v09", "/run/small", "internal", "create-md", "2")
+			b.Run("urbdmeta", "--force", "-", "v09", "/run/small", "internal", "create-md", "2", "--no-checksums")
 			refused(t, b, "urbdadm adjust r0", append(sizes, "Nothing was changed")...)
 			if log := b.Daemon().Log(); strings.Contains(log, "Detaching") {
 				t.Fatalf("adjust has detached the good disk:\n%s", log)
@@ -56,7 +56,7 @@ func TestReplacementTooSmall(t *testing.T) {
 			refused(t, b, "urbdadm attach r0", sizes...)
 
 			adm(b, "down r0")
-			if text := b.Shell("urbdadm create-md --force r0 2>&1"); !strings.Contains(text, "Warning: /run/small is too small") {
+			if text := b.Shell("urbdadm create-md --force --no-checksums r0 2>&1"); !strings.Contains(text, "Warning: /run/small is too small") {
 				t.Errorf("create-md has forgotten the size of the volume:\n%s", text)
 			}
 			adm(b, "up r0")
