@@ -30,7 +30,7 @@ func TestNewStart_OnEqualDisks(t *testing.T) {
 	on delta { node-id 1; address ` + c.Nodes[3].Addr + `:7700; }
 }`
 	put(t, gamma, "/etc/urbd.conf", old, 0o600)
-	gamma.Shell("urbdadm create-md --force old; urbdadm up old; urbdadm primary --force old; mount -t tmpfs own /var/backups")
+	gamma.Shell("urbdadm create-md --force --no-checksums old; urbdadm up old; urbdadm primary --force old; mount -t tmpfs own /var/backups")
 	const size = 32*mib - 40<<10
 	want := [2][]byte{make([]byte, size), make([]byte, size)}
 	for v := range want {

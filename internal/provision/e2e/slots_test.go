@@ -12,7 +12,7 @@ func TestAddSlots_ThirdDisk(t *testing.T) {
 	alpha, beta, gamma := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	c.Configure(func(o *native.Options) { o.Nodes = o.Nodes[:2] })
 	for _, n := range c.Nodes[:2] {
-		n.Run("urbdadm", "create-md", "--force", "r0")
+		n.Run("urbdadm", "create-md", "--force", "--no-checksums", "r0")
 		n.Run("urbdadm", "up", "r0")
 	}
 	alpha.Await("the connection", (*native.Status).Met)
@@ -40,7 +40,7 @@ func TestAddSlots_ThirdDisk(t *testing.T) {
 	beta.Await("equal disks", (*native.Status).Synced)
 	gamma.Disk(0).Grow(33, 0xbb)
 	c.Configure(func(o *native.Options) { o.Nodes = []string{"alpha", "beta", "gamma"} })
-	gamma.Run("urbdadm", "create-md", "--force", "r0")
+	gamma.Run("urbdadm", "create-md", "--force", "--no-checksums", "r0")
 	c.Each(func(n *native.Node) { n.Run("urbdadm", "adjust", "r0") })
 	c.InSync()
 	c.Each(func(n *native.Node) { expectEqual(t, "the disk of "+n.Name, stored(t, n.Disk(0), len(want)), want) })

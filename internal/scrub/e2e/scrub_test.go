@@ -145,7 +145,7 @@ func TestTwoDisksAndATieBreaker(t *testing.T) {
 	tieBreaker.Await("beta", func(s *native.Status) bool { return s.Peers["beta"].State == "Connected" })
 	beta.Run("urbdadm", "down", r0)
 	for _, n := range c.WithDisk() {
-		n.Run("urbdadm", "create-md", "--force", r0)
+		n.Run("urbdadm", "create-md", "--force", "--no-checksums", r0)
 		n.Run("urbdadm", "up", r0)
 	}
 	c.Each(func(n *native.Node) { n.Await("all nodes", (*native.Status).Met) })

@@ -35,7 +35,7 @@ func TestLifeOfAPair(t *testing.T) {
 	t.Log("a second volume, over the same links")
 	p.Configure(p.withWitness(p.far.Addr, 2))
 	p.Each(func(n *native.Node) {
-		n.Run("urbdadm", "create-md", "--force", r0+"/1")
+		n.Run("urbdadm", "create-md", "--force", "--no-checksums", r0+"/1")
 		n.Run("urbdadm", "adjust", r0)
 	})
 	p.alpha.Await("the new volume", func(s *native.Status) bool { return len(s.Disks) == 2 && s.Met() })

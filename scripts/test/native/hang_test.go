@@ -38,7 +38,7 @@ func TestReplaceHangingDisk(t *testing.T) {
 	}
 
 	use("disk1")
-	a.Run("urbdadm", "create-md", "--force", Resource)
+	a.Run("urbdadm", "create-md", "--force", "--no-checksums", Resource)
 	a.Run("urbdadm", "attach", Resource)
 	c.InSync()
 	if text := a.Run("urbdsetup", "status", "--verbose", Resource); strings.Contains(text, "blocked:lower") {

@@ -15,8 +15,8 @@ func TestScenario_resync_var_bm_bsize(t *testing.T) {
 	c := unconnected(t, 2, native.Options{})
 	a, b := c.Nodes[0], c.Nodes[1]
 	refuses(t, a, "power of two", "urbdadm", "create-md", "--force", "--bitmap-block-size=12k", r0)
-	a.Run("urbdadm", "create-md", "--force", "--bitmap-block-size=64k", r0)
-	b.Run("urbdadm", "create-md", "--force", "--bitmap-block-size=8k", r0)
+	a.Run("urbdadm", "create-md", "--force", "--no-checksums", "--bitmap-block-size=64k", r0)
+	b.Run("urbdadm", "create-md", "--force", "--no-checksums", "--bitmap-block-size=8k", r0)
 	everywhere(c, "up", r0)
 	disksAre(c, 0, "Inconsistent", "Inconsistent")
 	a.Run("urbdadm", "primary", "--force", r0)

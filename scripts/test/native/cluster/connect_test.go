@@ -140,7 +140,7 @@ func TestScenario_connect_differing_sizes(t *testing.T) {
 		for _, n := range c.Nodes[:2] {
 			n.Run("urbdadm", "wipe-md", "--force", r0)
 			n.Disk(0).Grow(2*diskMB, 0)
-			n.Run("urbdadm", "create-md", "--force", r0)
+			n.Run("urbdadm", "create-md", "--force", "--no-checksums", r0)
 			n.Run("urbdadm", "up", r0)
 		}
 		a.Await("beta", func(s *native.Status) bool { return !apart(b)(s) })

@@ -11,7 +11,7 @@ func TestReplaceNode(t *testing.T) {
 	const without = "connection-mesh { hosts alpha beta; }"
 	c := unconnected(t, 4, native.Options{Connections: "connection-mesh { hosts alpha beta gamma; }"})
 	a, b, old, fresh := c.Nodes[0], c.Nodes[1], c.Nodes[2], c.Nodes[3]
-	everywhere(c, "create-md", "--force", "--max-peers=2", r0)
+	everywhere(c, "create-md", "--force", "--no-checksums", "--max-peers=2", r0)
 	c.Nodes = []*native.Node{a, b, old}
 	everywhere(c, "up", r0)
 	meshed(c)

@@ -50,7 +50,7 @@ func TestScenario_add_disk(t *testing.T) {
 		volume := fmt.Sprint(r0, "/", v)
 		c.Configure(func(o *native.Options) { o.Volumes = v + 1 })
 		for _, n := range servers {
-			n.Run("urbdadm", "create-md", "--force", volume)
+			n.Run("urbdadm", "create-md", "--force", "--no-checksums", volume)
 		}
 		add()
 		disksAre(c, v, "Inconsistent", "Inconsistent", "Inconsistent", "Diskless")
@@ -76,7 +76,7 @@ func TestScenario_add_disk(t *testing.T) {
 func TestScenario_add_disk_concurrent(t *testing.T) {
 	c, a, b := two(t, native.Options{Spare: 1, Faults: true, Net: "tls no;"})
 	c.Configure(func(o *native.Options) { o.Volumes = 2 })
-	everywhere(c, "create-md", "--force", r0+"/1")
+	everywhere(c, "create-md", "--force", "--no-checksums", r0+"/1")
 	a.Run("dd", "if=/dev/urandom", "of="+a.Disk(1).Path, "bs=1M", "count=1", "oflag=direct")
 	held, mend := hold(t, a, 1, wire.PState)
 	everywhere(c, "new-minor", r0+"/1")
@@ -93,11 +93,11 @@ func TestScenario_add_disk_concurrent(t *testing.T) {
 func TestScenario_max_peers_differ(t *testing.T) {
 	c := unconnected(t, 3, native.Options{})
 	a := c.Nodes[0]
-	a.Run("urbdadm", "create-md", "--force", "--max-peers=1", r0)
+	a.Run("urbdadm", "create-md", "--force", "--no-checksums", "--max-peers=1", r0)
 	refuses(t, a, "slot", "urbdadm", "up", r0)
 	a.Run("urbdadm", "down", r0)
 	for i, slots := range []string{"2", "7", "31"} {
-		c.Nodes[i].Run("urbdadm", "create-md", "--force", "--max-peers="+slots, r0)
+		c.Nodes[i].Run("urbdadm", "create-md", "--force", "--no-checksums", "--max-peers="+slots, r0)
 	}
 	everywhere(c, "up", r0)
 	disksAre(c, 0, "Inconsistent", "Inconsistent", "Inconsistent") // sizes are agreed on

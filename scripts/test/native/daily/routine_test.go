@@ -40,7 +40,7 @@ func TestRoutine(t *testing.T) {
 		}
 	}
 	for _, n := range all {
-		adm(n, "create-md --force --max-peers=2 r0")
+		adm(n, "create-md --force --no-checksums --max-peers=2 r0")
 	}
 	c.Nodes = all[:2]
 	c.Each(func(n *native.Node) { adm(n, "up r0") })
@@ -74,7 +74,7 @@ func TestRoutine(t *testing.T) {
 		edit(t, n, `${beta.disk0};`, `${beta.disk1};`)
 	}
 	b.Disks[0] = b.Disks[1]
-	adm(b, "create-md --force --max-peers=2 r0")
+	adm(b, "create-md --force --no-checksums --max-peers=2 r0")
 	adm(b, "adjust r0")
 	meshed(nil)
 
@@ -131,7 +131,7 @@ func TestReplacedNodeKeepsNoVote(t *testing.T) {
 	c := native.New(t, native.Options{Nodes: []string{"alpha", "beta", "gamma", "delta"}, DiskMB: diskMB, Down: true, Disk: fastResync,
 		Connections: "connection-mesh { hosts alpha beta gamma; }", More: "options { quorum majority; quorum-minimum-redundancy majority; on-no-quorum io-error; }"})
 	a, b, dead, heir := c.Nodes[0], c.Nodes[1], c.Nodes[2], c.Nodes[3]
-	c.Each(func(n *native.Node) { adm(n, "create-md --force --max-peers=7 r0") })
+	c.Each(func(n *native.Node) { adm(n, "create-md --force --no-checksums --max-peers=7 r0") })
 	c.Nodes = []*native.Node{a, b, dead}
 	c.Each(func(n *native.Node) { adm(n, "up r0") })
 	a.Await("its peers", (*native.Status).Met)

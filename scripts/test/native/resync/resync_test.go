@@ -92,7 +92,7 @@ func TestFirstResync(t *testing.T) {
 	put(t, source, 41*mib, make([]byte, 3*mib))
 	put(t, used, 0, bytes.Repeat([]byte{0xa5}, 60*mib))
 	put(t, full, 0, bytes.Repeat([]byte{0xa5}, size))
-	full.Run("urbdadm", "create-md", "--force", r0)
+	full.Run("urbdadm", "create-md", "--force", "--no-checksums", r0)
 	wasFull := allocated(t, full)
 
 	meet(c)
