@@ -93,7 +93,8 @@ func (p *PeerDevice) copiesInSync(doubt look.Doubt) uint64 {
 // Every third disk has to get that copy too, unless it has been asked and had no better one.
 func (p *PeerDevice) copiesOfTarget(doubt look.Doubt) uint64 {
 	d := p.dev
-	if p.likeness != wasAlike || !p.repl.IsSource() || d.disk != state.UpToDate {
+	isSource := p.repl.IsSource() || p.repl == state.Established && d.c.inUse() // The offer of a Primary may be yet to come.
+	if p.likeness != wasAlike || !isSource || d.disk != state.UpToDate {
 		return 0
 	}
 	return d.blocksWhere(doubt.First, doubt.Blocks, func(bit unit.Bit) bool {
@@ -120,6 +121,8 @@ func (q *question) stillCounts() bool {
 	switch {
 	case q.session.HasEnded() || !p.conn.usable() || p.dev.store != q.store || p.dev.disk != state.UpToDate:
 		return false
+	case q.WantsData && bits.OnesCount64(uint64(p.dev.scene().primaries)) > 1:
+		return false // A write that has lost a conflict is on one disk until it is repeated, so a difference proves nothing.
 	case q.IsTarget:
 		return p.copiesOfTarget(doubt) == q.Counts
 	}

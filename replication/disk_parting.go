@@ -25,12 +25,12 @@ const (
 // partAtAttach begins the parting of a disk that has just been attached.
 func (d *Device) partAtAttach() {
 	if d.parting.End(); d.store.Flags()&md.Consistent != 0 {
-		d.part(^d.c.self())
+		d.part(^d.c.self(), 0)
 	}
 }
 
-func (d *Device) part(from nodes.Set) {
-	d.parting.Begin(from, parting.Moment{Generation: plainGen(d.lineage.Current()), HasCache: d.cacheKept, IsInUse: d.c.inUse()})
+func (d *Device) part(from, writer nodes.Set) {
+	d.parting.Begin(from, parting.Moment{Generation: plainGen(d.lineage.Current()), HasCache: d.cacheKept, Writer: writer})
 }
 
 // followParting follows a change of the states of our disk and the peer's.
@@ -41,7 +41,7 @@ func (p *PeerDevice) followParting(m *peerDeviceChange) {
 	case m.disk <= state.Failed && m.disk != state.Attaching, m.wasDisk == state.Inconsistent && m.disk > state.Inconsistent:
 		d.parting.End()
 	case wasInSync && m.is.Repl < state.Established && m.disk > state.Inconsistent && !d.c.inUse():
-		d.part(p.conn.node())
+		d.part(p.conn.node(), p.conn.node().If(m.wasConn.Role == state.Primary && d.scene().primaries&^p.conn.node() == 0))
 	}
 	switch {
 	case m.is.Repl < state.Established || !m.is.Disk.HasData() || m.disk <= state.Negotiating:
@@ -56,7 +56,7 @@ func (p *PeerDevice) followParting(m *peerDeviceChange) {
 func (p *PeerDevice) compareAtParting() likeness {
 	ours := p.dev.parting.Moment
 	said, isHeard := p.dev.lineage.Heard(int(p.conn.peer))
-	lacksWrites := p.cacheInDoubt && (ours.IsInUse || ours.HasCache && said.Flags&uuid.FlagCrashedPrimary == 0)
+	lacksWrites := p.cacheInDoubt && ours.HasCache && ours.Writer != p.conn.node()
 	if isHeard && p.dev.parting.IsKnown() && plainGen(said.Current) == ours.Generation && said.Flags&uuid.FlagInconsistent == 0 && !lacksWrites {
 		return wasAlike
 	}
@@ -78,14 +78,26 @@ func (r *peerReq) isUnchangedSinceParting() bool {
 	return first == end && !p.dev.c.cfg.LocalFlush
 }
 
-// noteWritesSinceParting runs in Ready, and sees every write that our disk is about to get.
+// noteWritesSinceParting runs in Ready, and sees every write that our disk is about to get. Only a write ends the parting from
+// a disk in sync, because two disks that have just met may look so until one of them offers its resync.
 func (d *Device) noteWritesSinceParting() {
+	d.parting.HasCache = d.parting.HasCache || d.c.resuming
 	for i := range d.c.out.Disk {
 		if io := &d.c.out.Disk[i]; io.Vol == d.vol && io.Op != OpRead && io.Op != OpFlush {
-			d.parting.Join(^d.configuredDisks())
+			d.parting.Join(^d.disksApart())
 			d.parting.Change(unit.Outward(io.Sector, unit.SectorsOf(uint64(io.Bytes))))
 		}
 	}
+}
+
+// disksApart returns the other disks that are not in sync with ours.
+func (d *Device) disksApart() (apart nodes.Set) {
+	for _, p := range d.peerDevices() {
+		if p != nil && !p.client() {
+			apart |= p.conn.node().If(!p.isInSync() || p.weight() > 0)
+		}
+	}
+	return apart
 }
 
 // onServedInDoubt keeps a block from changing after somebody has seen it. An Inconsistent disk shows nobody its blocks:

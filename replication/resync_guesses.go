@@ -35,7 +35,6 @@ func (p *PeerDevice) findGuesses() {
 func (p *PeerDevice) expireGuesses() {
 	if p.isInSync() && p.weight() == 0 {
 		p.dev.guesses.Forget(p.slot)
-		p.dev.parting.Join(p.conn.node())
 		p.dev.isBeingFilled = false
 	}
 }

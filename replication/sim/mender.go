@@ -153,6 +153,11 @@ func (v *Volume) scrub(r mend.Range, policy func(mend.Block) mend.Policy) *job {
 	})
 }
 
+// byEvidence is the policy of a daemon.
+func byEvidence(mend.Block) mend.Policy {
+	return mend.Policy{Save: func(mend.Change) error { return nil }}
+}
+
 func onlyUnreadable(mend.Block) mend.Policy { return mend.Policy{} }
 
 // mostMends is how many bad sectors of a volume a node mends at once.
@@ -182,9 +187,13 @@ func (v *Volume) mendBadSectors() {
 			by = n.w.Nodes[i].volume(v.num)
 		}
 		by.mends = slices.DeleteFunc(by.mends, func(j *job) bool { return j.isDone || j.life != by.n.life })
+		policy := onlyUnreadable
+		if n.w.sumDice != nil {
+			policy = byEvidence
+		}
 		for _, s := range d.Unreadable[:min(len(d.Unreadable), 8, mostMends-len(by.mends))] {
 			first, end := unit.Outward(s.From, s.End-s.From)
-			by.mends = append(by.mends, by.scrub(mend.Range{Offset: first.Sector().Bytes(), Bytes: uint32((end - first).Sector().Bytes())}, onlyUnreadable))
+			by.mends = append(by.mends, by.scrub(mend.Range{Offset: first.Sector().Bytes(), Bytes: uint32((end - first).Sector().Bytes())}, policy))
 		}
 		pause = min(2*pause, 30*Second)
 		n.w.after(pause, try)

@@ -11,16 +11,8 @@ import (
 // The target has an older version of one block that the source cannot read, which must not count. It has another such
 // block as the source had it.
 func TestResyncTakesOnlyTheCopyThatFitsTheSourcesChecksum(t *testing.T) {
-	withSums := func(s *stage) {
-		s.prepare = func() {
-			for seed := uint64(1); s.vol(nA).disk.now.sums == nil; seed++ { // Some seeds leave a disk without.
-				s.keepSums(seed)
-			}
-		}
-	}
 	play(t, 3, func(s *stage) {
 		s.primary(nA)
-		s.expect(s.vol(nA).sums != nil, "the disk was attached without its checksums")
 		s.write(nA, 0, 40)
 		s.kill(nB)
 		s.write(nA, 30, 1)
@@ -35,5 +27,5 @@ func TestResyncTakesOnlyTheCopyThatFitsTheSourcesChecksum(t *testing.T) {
 		s.do(nB, command{Kind: replication.CmdInvalidate})
 		s.await("a resync", func() bool { return s.vol(nB).Disk() == state.Inconsistent })
 		s.are(state.UpToDate, nA, nB)
-	}, majority, clients(nC), withSums)
+	}, majority, clients(nC), allKeepSums)
 }

@@ -21,25 +21,27 @@ type storedSums struct {
 	guard *checksum.Guard
 	area  checksum.Area
 
-	requests    []*guardedIO
-	own         []*ownIO
-	lastID      uint64
-	scratch     []byte
-	tickAt      int64
-	changedAt   int64 // When a request that may change sums has last ended.
-	mayFail     []unit.Bit
+	requests   []*guardedIO
+	own        []*ownIO
+	lastID     uint64
+	scratch    []byte
+	tickAt     int64
+	mayFail    []unit.Bit
+	attachedAt int64
+	stored     []byte // The pages at the attach, if a crash has left the region open.
+	doubts
 	isLettingGo bool // The Guard's own I/O takes no time.
 }
 
 // guardedIO is an operation of the core that the Guard has.
 type guardedIO struct {
 	checksum.Request
-	io     *replication.DiskIO
+	io     *replication.DiskIO // It is nil for a request of the learner.
 	isHole bool
 	judged
 }
 
-// ownIO is an operation of the Guard on its area, or its flush.
+// ownIO is an operation of the Guard for which the core need not wait: one on its area, its flush, or one for the learner.
 type ownIO struct {
 	*checksum.IO
 	write *write
@@ -55,11 +57,15 @@ func (w *World) keepSums(seed uint64) {
 			if isMixed && w.sumDice.Chance(0.4) {
 				continue
 			}
-			area := areaOf(v.disk)
-			v.disk.now.sums, v.disk.stable.sums = make([]byte, area.End-area.Start), make([]byte, area.End-area.Start)
-			v.disk.ledger.hasSum = make([]bool, area.Start/unit.BlockSize)
+			v.disk.makeRoomForSums()
 		}
 	}
+}
+
+func (d *Disk) makeRoomForSums() {
+	area := areaOf(d)
+	d.now.sums, d.stable.sums = make([]byte, area.End-area.Start), make([]byte, area.End-area.Start)
+	d.ledger = ledger{hasSum: make([]bool, area.Start/unit.BlockSize), writtenAt: make([]int64, area.Start/unit.BlockSize)}
 }
 
 // areaOf returns the first area beyond the data of a disk.
@@ -79,7 +85,7 @@ func (v *Volume) startSums() {
 	if d.now.sums == nil {
 		return
 	}
-	if w.sumDice.Chance(0.03) {
+	if w.sumDice.Chance(0.03) && !w.alwaysKeepsSums {
 		w.Cover["checksums: a disk is attached without them"]++
 		d.setSeal(0)
 		return
@@ -87,12 +93,16 @@ func (v *Volume) startSums() {
 	plan := checksum.Plan{Area: areaOf(d)}
 	label, hasLabel := checksum.DecodeLabel(plan.Area, d.now.sums[plan.LabelAt()-plan.Start:])
 	if plan.Label, plan.IsNew = label, !hasLabel || label.Seal != d.now.seal; plan.IsNew {
-		plan.Label = checksum.Label{Seal: w.sumDice.Uint64() | 1}
+		plan.Label = checksum.Label{Seal: w.sumDice.Uint64() | 1, IsBlank: w.sumDice.Chance(0.5)}
 		d.setSeal(plan.Seal)
 	}
 	v.judgeAttach(plan.IsNew)
-	v.sums = &storedSums{v: v, area: plan.Area, scratch: make([]byte, 6*unit.BlockSize)}
+	v.sums = &storedSums{v: v, area: plan.Area, scratch: make([]byte, 33*unit.BlockSize)}
+	if v.sums.attachedAt = w.now; !plan.IsNew && plan.IsOpen(0) {
+		v.sums.stored = bytes.Clone(d.now.sums[unit.BlockSize:])
+	}
 	v.sums.guard = checksum.New(plan, v.sums, v.sums)
+	v.sums.Unlearnt()
 }
 
 // letSumsGo closes the open regions of a disk that is being detached, unless that disk fails or hangs.
@@ -110,13 +120,16 @@ func (v *Volume) letSumsGo() {
 		return
 	}
 	s.isLettingGo = true
+	wasLearning := len(s.requests) > 0 // A Relearn that still waits for its page keeps the region open.
 	s.guard.Settle(func() {})
 	for len(s.own) > 0 {
 		s.endOwn(s.own[0])
 	}
-	if s.guard.Stats().OpenRegions > 0 {
+	stats := s.guard.Stats()
+	if d.ledger.isStored = stats.Hinted == 0 && stats.Surveyed > 0; stats.OpenRegions > 0 && !wasLearning {
 		d.w.failf("node %d: volume %d is detached, and its region stays open", v.n.ID, v.num)
 	}
+	d.ledger.isStored = d.ledger.isStored && stats.OpenRegions == 0
 }
 
 var kindsOfReads = map[look.Reading]checksum.Kind{
@@ -158,14 +171,10 @@ func (s *storedSums) request(id uint64) *guardedIO {
 // Issue implements checksum.Host.
 func (s *storedSums) Issue(x *checksum.IO) {
 	switch {
-	case x.Kind == checksum.Flush || x.Off >= s.area.Start:
+	case x.Kind == checksum.Flush || x.Off >= s.area.Start || x.IsReplacement() || x.IsOwn && x.ID == learnersID:
 		s.startOwn(x)
 	case x.Kind == checksum.Read:
 		s.read(x)
-	case x.IsReplacement():
-		s.replace(x)
-	case x.IsOwn:
-		s.v.n.w.after(0, func() { s.done(x, checksum.ErrnoNoHole) })
 	default:
 		r := s.request(x.ID)
 		s.v.perform(r.io, func(o outcome) {
@@ -180,21 +189,29 @@ func (s *storedSums) Issue(x *checksum.IO) {
 // read reads data with their rot. The last block of a disk may lie partly beyond its data, and has zeroes there.
 func (s *storedSums) read(x *checksum.IO) {
 	v := s.v
-	io := &replication.DiskIO{Vol: v.num, Op: replication.OpRead, Sector: unit.SectorsOf(x.Off)}
-	io.Bytes = uint32(min(uint64(x.Bytes), v.disk.sectors().Bytes()-x.Off))
-	v.perform(io, func(o outcome) {
-		s.noteRead(x, o)
-		v.disk.addRot(io.Sector, o.data)
-		clear(x.Mem)
-		putValues(x.Mem, o.data)
-		s.done(x, o.errno)
-	})
+	v.perform(s.onData(x, replication.OpRead), func(o outcome) { s.endRead(x, o) })
+}
+
+func (s *storedSums) onData(x *checksum.IO, op replication.Op) *replication.DiskIO {
+	end := s.v.disk.sectors().Bytes()
+	from := min(x.Off, end)
+	return &replication.DiskIO{Vol: s.v.num, Op: op, Sector: unit.SectorsOf(from), Bytes: uint32(min(uint64(x.Bytes), end-from))}
+}
+
+func (s *storedSums) endRead(x *checksum.IO, o outcome) {
+	s.noteRead(x, o)
+	s.v.disk.addRot(unit.SectorsOf(x.Off), o.data)
+	clear(x.Mem)
+	putValues(x.Mem, o.data)
+	s.done(x, o.errno)
 }
 
 func (s *storedSums) startOwn(x *checksum.IO) {
 	d := s.v.disk
 	own := &ownIO{x, &write{off: x.Off - s.area.Start, durable: x.FUA}}
-	if x.Kind == checksum.Write {
+	if x.IsReplacement() {
+		own.write = &write{sector: unit.SectorsOf(x.Off), data: valuesOf(x.Mem), durable: true}
+	} else if x.Kind == checksum.Write {
 		own.write.sums = bytes.Clone(x.Mem)
 	}
 	d.begin(own.write)
@@ -215,6 +232,10 @@ func (s *storedSums) endOwn(x *ownIO) {
 	d := s.v.disk
 	s.own = slices.DeleteFunc(s.own, func(other *ownIO) bool { return other == x })
 	d.land(x.write)
+	if x.Kind != checksum.Flush && x.Off < s.area.Start {
+		s.endOwnOnData(x)
+		return
+	}
 	errno := d.errno(opsOfOwnIO[x.Kind], d.sectors(), 0)
 	if x.Kind == checksum.Flush && x.write.overtaken {
 		errno = errIO
@@ -231,7 +252,6 @@ func (s *storedSums) endOwn(x *ownIO) {
 	default:
 		x.write.sums = bytes.Clone(x.Mem)
 		d.complete(*x.write)
-		s.noteStored(x.IO)
 	}
 	s.done(x.IO, errno)
 }
@@ -240,16 +260,18 @@ func (s *storedSums) done(x *checksum.IO, errno int32) {
 	if errno != 0 && (x.FUA || x.Kind == checksum.Flush || x.Off >= s.area.Start) {
 		s.excuseAll()
 	}
-	if s.v.sums == s { // The Guard's own reads may outlast a detach.
-		s.guard.Done(x, errno)
-		s.planTick()
-	}
+	s.guard.Done(x, errno)
+	s.planTick()
 }
 
 // Finish implements checksum.Host.
 func (s *storedSums) Finish(id uint64, result checksum.Result) {
 	r := s.request(id)
 	s.requests = slices.DeleteFunc(s.requests, func(other *guardedIO) bool { return other == r })
+	if r.io == nil {
+		s.learnt(r, result)
+		return
+	}
 	o := outcome{errno: result.Errno}
 	switch r.Kind {
 	case checksum.FindHole, checksum.Forget:

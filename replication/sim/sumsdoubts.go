@@ -1,6 +1,8 @@
 package sim
 
 import (
+	mathbits "math/bits"
+
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/checksum"
 	"github.com/urbd/urbd/replication/look"
@@ -9,12 +11,40 @@ import (
 
 // This file carries a Guard's questions to the core, and has the Guard learn what it lacks, as the daemon does.
 
-// Prospect implements checksum.Peers.
-func (s *storedSums) Prospect(d look.Doubt) look.Prospect { return s.v.n.Core.Prospect(s.v.num, d) }
+// learnersID is the ID of the learner's request. No request of the core has it.
+const learnersID = 1 << 63
+
+// doubts is what the simulator keeps for those two jobs.
+type doubts struct {
+	wasRotten map[unit.Bit]bool // The Guard has read these blocks with rot.
+	askedAt   map[uint64]int64
+	lateAt    int64 // When an answer has last taken a second or more.
+
+	isLearning, isWoken bool
+	pause               int64
+	pages               uint64 // Those that the learner has yet to visit.
+}
+
+// Prospect implements checksum.Peers. A Guard that learnt rot on its own word would make it the truth, and the other judges
+// demand the true data. So it does not hear that it may.
+func (s *storedSums) Prospect(d look.Doubt) look.Prospect {
+	next := s.v.n.Core.Prospect(s.v.num, d)
+	for i := range uint64(look.QuestionBlocks) {
+		if s.wasRotten[unit.Bit(d.First+i)] {
+			next.Final &^= 1 << i
+		}
+	}
+	return next
+}
 
 // Ask implements checksum.Peers.
 func (s *storedSums) Ask(q look.Question) {
 	s.v.n.tracef("volume %d asks %+v", s.v.num, q)
+	if s.askedAt == nil {
+		s.askedAt = map[uint64]int64{}
+	}
+	s.askedAt[q.ID] = s.v.n.w.now
+	s.v.n.w.Cover[map[bool]string{false: "checksums: a disk in sync is asked", true: "checksums: a target is asked"}[q.IsTarget]]++
 	s.v.n.step(&replication.Event{Kind: replication.EvQuestion, Vol: s.v.num, Question: &q})
 }
 
@@ -24,13 +54,59 @@ func (s *storedSums) ServedInDoubt(off uint64, bytes uint32) {
 }
 
 // Unlearnt implements checksum.Host.
-func (s *storedSums) Unlearnt() {}
+func (s *storedSums) Unlearnt() {
+	if s.isWoken = true; !s.isLearning {
+		s.pause = s.v.n.w.sumDice.Between(1e6, 1e6<<s.v.n.w.sumDice.Intn(14))
+		s.learnLater()
+	}
+}
+
+func (s *storedSums) learnLater() {
+	s.isLearning = true
+	s.v.n.w.after(s.pause, func() {
+		s.isWoken = false
+		s.learn(checksum.Survey, 0)
+	})
+}
+
+// learn begins a request of the learner. The disks of a life are smaller than a region.
+func (s *storedSums) learn(kind checksum.Kind, off uint64) {
+	if s.v.sums == s {
+		r := &guardedIO{ID: learnersID, Kind: kind, Off: off}
+		s.requests = append(s.requests, r)
+		s.guard.Start(&r.Request)
+		s.planTick()
+	}
+}
+
+// learnt follows the end of such a request.
+func (s *storedSums) learnt(r *guardedIO, result checksum.Result) {
+	if r.Kind == checksum.Survey {
+		s.pages = result.Pages
+	} else {
+		s.pages &= s.pages - 1
+		s.isWoken = s.isWoken || result.Lacks
+	}
+	switch {
+	case s.pages != 0:
+		s.learn(checksum.Relearn, uint64(mathbits.TrailingZeros64(s.pages))*checksum.PageBytes)
+	case s.isWoken:
+		s.pause = min(max(2*s.pause, Second), 20*Second)
+		s.learnLater()
+	default:
+		s.isLearning = false
+	}
+}
 
 // hear takes the end of a question. s may be nil.
 func (s *storedSums) hear(a look.Answer) {
 	if s == nil {
 		return
 	}
+	if now := s.v.n.w.now; now-s.askedAt[a.ID] >= Second {
+		s.lateAt = now
+	}
+	delete(s.askedAt, a.ID)
 	var data []byte
 	if a.Buf != 0 {
 		data = bytesOf(s.v.n.bufs[replication.BufID(a.Buf)])
@@ -47,16 +123,21 @@ func (s *storedSums) prepare(at unit.Sector) {
 	}
 }
 
-// replace writes the copy of a peer.
-func (s *storedSums) replace(x *checksum.IO) {
-	n := s.v.n
-	n.w.Cover["checksums: a block is taken from the target of a resync"]++
-	n.tracef("block %d of volume %d is taken from a peer", x.Off/unit.BlockSize, s.v.num)
-	buf := n.takeBuf(valuesOf(x.Mem))
-	io := &replication.DiskIO{Vol: s.v.num, Op: replication.OpWrite, FUA: true, Sector: unit.SectorsOf(x.Off), Bytes: x.Bytes,
-		Buf: replication.BufRef{Kind: replication.BufPeer, Index: uint32(buf)}, ID: replication.IOID(buf)}
-	s.v.perform(io, func(o outcome) {
-		n.freeBuf(buf)
-		s.done(x, o.errno)
-	})
+// endOwnOnData ends a read for the learner, or the write of a peer's copy.
+func (s *storedSums) endOwnOnData(x *ownIO) {
+	v := s.v
+	switch x.Kind {
+	case checksum.FindHole:
+		errno := checksum.ErrnoNoHole
+		if v.n.findHole(v, s.onData(x.IO, replication.OpRead)) {
+			errno = 0
+		}
+		s.done(x.IO, errno)
+	case checksum.Read:
+		s.endRead(x.IO, v.finish(s.onData(x.IO, replication.OpRead), nil))
+	default:
+		v.n.w.Cover["checksums: a block is taken from the target of a resync"]++
+		v.n.tracef("block %d of volume %d is taken from a peer", x.Off/unit.BlockSize, v.num)
+		s.done(x.IO, v.finish(s.onData(x.IO, replication.OpWrite), x.write).errno)
+	}
 }

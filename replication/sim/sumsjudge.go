@@ -1,32 +1,37 @@
 package sim
 
 import (
-	"bytes"
-	"fmt"
 	"maps"
 	"slices"
 
+	"github.com/urbd/urbd/internal/release"
+	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/checksum"
+	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file knows which blocks of a disk must have a checksum, without asking the Guard. A life fails if rot in such a block
-// gets past the Guard, or if a block without rot fails its checksum.
+// This file knows which blocks of a disk must have a checksum, without asking the Guard. A life fails if a block without rot
+// fails its checksum. It also fails if rot gets past the Guard although the block has a checksum, or although a disk in sync
+// and in reach has a copy that fits a checksum which one of the two disks has.
 //
-// Rot in any other block may get past. Unless a look reads it, the true value then takes its place. So the other judges can
-// go on demanding the true data of every read and every disk.
+// Other rot may get past. Unless a look reads it, the true value then takes its place. So the other judges can go on
+// demanding the true data of every read and every disk.
 
 // ledger is what a disk's checksums have to know. The disks of a life are smaller than a region.
 type ledger struct {
-	hasSum []bool // By block.
-	index  []byte // The index that was last written. If the disk has anything else, the region is open.
+	hasSum    []bool  // By block.
+	writtenAt []int64 // By block: when a change last began or ended.
+	isStored  bool    // The disk was let go with sure sums, and its region was closed.
 }
 
 // judged is what has happened during a request.
 type judged struct {
-	isOverlaid bool              // Another request has changed one of its blocks.
-	isUpset    bool              // An error may have cost the disk its checksums.
-	hasBadEdge bool              // The disk has failed to read a block of which it wants a part.
+	isOverlaid bool // Another request has changed one of its blocks.
+	isUpset    bool // An error may have cost the disk its checksums.
+	hasBadEdge bool // The disk has failed to read a block of which it wants a part.
+	begunAt    int64
+	changes    uint64            // World.changes at its start.
 	hadSum     []bool            // For a read: by block, from its first one on.
 	trueValues map[uint64]uint64 // By the rotten values that were read.
 }
@@ -49,29 +54,19 @@ func (r *guardedIO) changesSums() bool {
 	return r.Kind == checksum.Write || r.Kind == checksum.Discard || r.Kind == checksum.WriteZeroes || r.Kind == checksum.Forget
 }
 
-// judgeAttach lets a disk have lost its checksums if it has a new seal, or was left with its region open.
+// judgeAttach lets a disk have only hints if it has a new seal, or was left with its region open.
 func (v *Volume) judgeAttach(hasNewSeal bool) {
 	l, w := &v.disk.ledger, v.n.w
-	switch {
+	wasStored := l.isStored
+	switch l.isStored = false; {
 	case !slices.Contains(l.hasSum, true):
-	case !hasNewSeal && bytes.Equal(v.disk.now.sums[:unit.BlockSize], l.index):
+	case !hasNewSeal && wasStored:
 		w.Cover["checksums: an attach finds them"]++
 		return
 	default:
 		w.Cover["checksums: an attach finds them lost"]++
 	}
 	clear(l.hasSum)
-}
-
-// noteStored follows a write to the area of the sums.
-func (s *storedSums) noteStored(x *checksum.IO) {
-	if x.Off != s.area.Start || x.FUA {
-		return
-	}
-	s.v.disk.ledger.index = bytes.Clone(x.Mem)
-	if w := s.v.n.w; !s.isLettingGo {
-		w.Cover[fmt.Sprintf("checksums: stored within %3d s of the last change", ((w.now-s.changedAt)/(10*Second)+1)*10)]++
-	}
 }
 
 // excuseAll follows an error after which the Guard may forget its sums.
@@ -89,11 +84,19 @@ func (s *storedSums) noteStart(r *guardedIO) {
 			other.isOverlaid = other.isOverlaid || r.changesSums()
 		}
 	}
+	r.begunAt, r.changes = s.v.n.w.now, s.v.n.w.changes
+	s.noteChange(r)
 	first, end := blocksOf(&r.Request)
 	if hasSum := s.v.disk.ledger.hasSum[first:end]; r.changesSums() {
 		clear(hasSum)
 	} else {
 		r.hadSum = slices.Clone(hasSum)
+	}
+}
+
+func (s *storedSums) noteChange(r *guardedIO) {
+	for b, end := blocksOf(&r.Request); b < end && r.changesSums(); b++ {
+		s.v.disk.ledger.writtenAt[b] = s.v.n.w.now
 	}
 }
 
@@ -117,7 +120,10 @@ func (s *storedSums) noteRead(x *checksum.IO, o outcome) {
 		if !isInRead(at) {
 			continue
 		}
-		if isSecond {
+		if s.wasRotten == nil {
+			s.wasRotten = map[unit.Bit]bool{}
+		}
+		if s.wasRotten[unit.BitOf(at)] = true; isSecond {
 			s.mayFail = append(s.mayFail, unit.BitOf(at))
 		}
 		for _, r := range s.requests {
@@ -144,10 +150,7 @@ func (s *storedSums) Mismatch(off uint64) {
 
 // judge judges the end of a request. data are those of a read.
 func (s *storedSums) judge(r *guardedIO, result checksum.Result, data []uint64) {
-	if r.changesSums() || r.Kind == checksum.Learn {
-		s.changedAt = s.v.n.w.now
-	}
-	if result.Errno != 0 {
+	if s.noteChange(r); result.Errno != 0 {
 		return
 	}
 	isUndisturbed := !r.isOverlaid && !r.isUpset
@@ -155,12 +158,12 @@ func (s *storedSums) judge(r *guardedIO, result checksum.Result, data []uint64) 
 	hasSum := s.v.disk.ledger.hasSum
 	for b := first; b < end && isUndisturbed; b++ {
 		switch {
-		case r.Kind == checksum.FindHole && r.hadSum[b-first]:
-			s.v.n.w.failf("node %d: block %d of volume %d has a checksum, and is taken for a hole", s.v.n.ID, b, s.v.num)
+		case r.Kind == checksum.FindHole && r.hadSum[b-first] && !areZero(s.v.disk.now.data[b.Sector():][:unit.SectorsPerBit]):
+			s.v.n.w.failf("node %d: block %d of volume %d has the checksum of data, and is taken for a hole", s.v.n.ID, b, s.v.num)
 		case !hasWholeBlock(&r.Request, b):
 		case r.Kind == checksum.Write:
 			hasSum[b] = true
-		case (r.Kind == checksum.Learn || r.Kind == checksum.Examine) && !result.Lacks:
+		case (r.Kind == checksum.Learn || r.Kind == checksum.Examine) && !result.Lacks && s.guard.Stats().Hinted == 0:
 			hasSum[b] = hasSum[b] || !areZero(data[b.Sector()-unit.SectorsOf(r.Off):][:unit.SectorsPerBit])
 		}
 	}
@@ -179,12 +182,61 @@ func areZero(values []uint64) bool {
 func (s *storedSums) judgeRot(r *guardedIO, block unit.Bit, value uint64) uint64 {
 	v := s.v
 	first, _ := blocksOf(&r.Request)
-	if r.hadSum[block-first] && !r.isOverlaid && !r.isUpset && (!r.hasBadEdge || hasWholeBlock(&r.Request, block)) {
+	isChecked := !r.isOverlaid && !r.isUpset && (!r.hasBadEdge || hasWholeBlock(&r.Request, block))
+	switch {
+	case r.Kind == checksum.Vouch:
+	case isChecked && r.hadSum[block-first]:
 		v.n.w.failf("node %d: block %d of volume %d has a checksum, and its rot leaves the disk", v.n.ID, block, v.num)
+	case isChecked && r.Kind == checksum.Read && s.hadGoodCopyInReach(r, block):
+		v.n.w.failf("node %d: the rot of block %d of volume %d leaves the disk, and a good copy is in reach\n%s", v.n.ID, block, v.num, v.n.w.Dump())
+	case r.Kind == checksum.Read:
+		v.n.w.Cover["checksums: rot gets past, and no good copy is in reach"]++
 	}
-	v.n.w.Cover["checksums: rot without one gets past"]++
 	if v.n.Core.ReadsForLook(r.io.ID) {
 		return value
 	}
 	return r.trueValues[value]
+}
+
+// quietFor is for how long nothing must have happened, so that no write and no late answer can keep a peer from counting.
+const quietFor = 5 * Second
+
+// hadGoodCopyInReach reports whether a read that has just ended had to get a block from another disk.
+func (s *storedSums) hadGoodCopyInReach(r *guardedIO, block unit.Bit) bool {
+	v, w := s.v, s.v.n.w
+	first, end := blocksOf(&r.Request)
+	ours, _ := v.status()
+	if r.changes != w.changes || w.now-r.begunAt >= Second || s.lateAt > 0 && w.now-s.lateAt < 6*quietFor || v.disk.ill() ||
+		ours.Disk != state.UpToDate || (block+1).Sector() > ours.Size {
+		return false
+	}
+	isQuiet := func(o *Volume) bool {
+		return o.sums != nil && o.Disk() == state.UpToDate && !o.disk.ill() && slices.Max(o.disk.ledger.writtenAt[first:end]) < r.begunAt-quietFor
+	}
+	return isQuiet(v) && slices.ContainsFunc(w.Nodes, func(n *Node) bool {
+		o := n.volume(v.num)
+		if n == v.n || n.Core == nil || !isQuiet(o) || !v.isInSyncWith(n) || !o.isInSyncWith(v.n) {
+			return false
+		}
+		isRotten := slices.ContainsFunc(slices.Collect(maps.Keys(o.disk.rotten)), func(at unit.Sector) bool { return unit.BitOf(at) == block })
+		return !isRotten && !o.sums.wasRotten[block] && (o.disk.ledger.hasSum[block] || o.fitsStoredPage(block))
+	})
+}
+
+func (v *Volume) isInSyncWith(peer *Node) bool {
+	for _, c := range v.n.Core.Status().Conns {
+		if c.Peer == peer.ID && c.Release >= release.Level06 && c.AnswersLooks {
+			return slices.ContainsFunc(c.Devices, func(p replication.PeerDeviceStatus) bool {
+				return p.Vol == int(v.num) && p.Repl == state.Established && p.Disk == state.UpToDate && p.OutOfSync == 0
+			})
+		}
+	}
+	return false
+}
+
+// fitsStoredPage reports whether the data of a block fit the page that the disk has stored, and that a crash has made a hint.
+func (v *Volume) fitsStoredPage(block unit.Bit) bool {
+	d := v.disk
+	sum := checksum.Of(bytesOf(d.now.data[block.Sector():][:unit.SectorsPerBit]))
+	return v.sums.stored != nil && checksum.At(v.sums.stored, int(block)) == sum && d.ledger.writtenAt[block] < v.sums.attachedAt
 }

@@ -47,7 +47,7 @@ func (d *Disk) someSummedBlock(dice *Rand) (unit.Bit, bool) {
 	return unit.Bit(b), true
 }
 
-// rotSummedBlocks lets a block rot on some disk, attached or not. Often an application then reads it.
+// rotSummedBlocks lets a block rot on some disk with checksums, attached or not. Often an application then reads it.
 func (w *World) rotSummedBlocks() {
 	dice := w.sumDice
 	if dice == nil || !dice.Chance(0.4) {
@@ -56,8 +56,10 @@ func (w *World) rotSummedBlocks() {
 	n := w.Nodes[dice.Intn(len(w.Nodes))]
 	v := n.vols[dice.Intn(len(n.vols))]
 	block, ok := v.disk.someSummedBlock(dice)
-	if !ok {
+	if v.disk.now.sums == nil {
 		return
+	} else if !ok || dice.Chance(0.5) { // Many requests go to the first blocks.
+		block = unit.Bit(dice.Intn(min(32<<dice.Intn(4), int(unit.BitOf(v.disk.sectors())))))
 	}
 	at := block.Sector() + unit.Sector(dice.Intn(unit.SectorsPerBit))
 	n.tracef("sector %d of volume %d rots", at, v.num)
@@ -105,14 +107,28 @@ func (v *Volume) learnAllSums(disks []*Volume) {
 	d, _ := v.status()
 	size := unit.BitOf(d.Size).Sector()
 	const step = unit.Sector(2048)
-	for from := unit.Sector(0); from < size; from += step {
-		end := min(from+step, size)
-		if !areZero(disks[0].disk.now.data[from:end]) {
-			v.withCopies(func(ctx context.Context, copies mend.Volume) {
-				w.scrubUntilSound(ctx, copies, v.num, mend.Range{Offset: from.Bytes(), Bytes: uint32((end - from).Bytes())})
-			}).await(w, "the learning of checksums")
+	scrub := func() {
+		for from := unit.Sector(0); from < size; from += step {
+			end := min(from+step, size)
+			if !areZero(disks[0].disk.now.data[from:end]) || from == 0 {
+				v.withCopies(func(ctx context.Context, copies mend.Volume) {
+					w.scrubUntilSound(ctx, copies, v.num, mend.Range{Offset: from.Bytes(), Bytes: uint32((end - from).Bytes())})
+				}).await(w, "the learning of checksums")
+			}
 		}
 	}
+	for _, o := range disks { // No scrub reaches the rot behind the volume.
+		maps.DeleteFunc(o.disk.rotten, func(at unit.Sector, _ uint64) bool { return at >= size })
+		if o.sums != nil {
+			maps.DeleteFunc(o.sums.wasRotten, func(b unit.Bit, _ bool) bool { return b.Sector() >= size })
+		}
+	}
+	scrub()
+	isUnlearnt := func(o *Volume) bool { return o.sums != nil && o.sums.isLearning }
+	if !w.Until(120*Second, func() bool { return !slices.ContainsFunc(disks, isUnlearnt) }) {
+		w.failf("the disks of volume %d have not learnt their checksums within two minutes\n%s", v.num, w.Dump())
+	}
+	scrub() // This shows the judge which blocks have a sure checksum.
 	for _, o := range disks {
 		for b := range unit.BitOf(size) {
 			if o.sums != nil && !o.disk.ledger.hasSum[b] && !areZero(o.disk.now.data[b.Sector():][:unit.SectorsPerBit]) {

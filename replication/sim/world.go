@@ -23,7 +23,8 @@ type World struct {
 	order  writeOrder
 	truths *truths // truths replaces oracle in pair lives in which each node has its own oracle.
 
-	sumDice *Rand // It is nil unless disks keep checksums.
+	alwaysKeepsSums bool  // No disk with checksums is attached without them.
+	sumDice         *Rand // It is nil unless disks keep checksums.
 
 	mendsBadSectors   bool // The daemons have bad sectors mended.
 	raisesFalseAlarms bool // Some equal blocks have different digests; see falsealarm.go.

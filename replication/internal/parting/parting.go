@@ -26,8 +26,8 @@ const (
 // Moment is what a disk was when it was parted from others.
 type Moment struct {
 	Generation uint64
-	HasCache   bool // It was known to have lost no volatile cache.
-	IsInUse    bool // Applications that have written to it live on.
+	HasCache   bool      // It had lost no volatile cache, so applications may count on writes that they have not flushed.
+	Writer     nodes.Set // The only Primary, if that is the node which was lost. It ran those applications.
 }
 
 // Parting is the last parting of a disk. The zero value knows of none.
@@ -43,7 +43,7 @@ func (p *Parting) Begin(from nodes.Set, m Moment) {
 		*p = Parting{Moment: m}
 	}
 	p.apart |= from
-	p.HasCache, p.IsInUse = p.HasCache || m.HasCache, p.IsInUse || m.IsInUse
+	p.HasCache, p.Writer = p.HasCache || m.HasCache, m.Writer
 }
 
 // End forgets the parting.

@@ -1,0 +1,201 @@
+package sim
+
+import (
+	"testing"
+
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/unit"
+)
+
+// These scenarios let a block rot, or differ, on a disk whose checksums a crash has made hints.
+
+const (
+	inDoubt      = 40
+	rotGetsPast  = "checksums: rot gets past, and no good copy is in reach"
+	copyIsTaken  = "checksums: a block is taken from the target of a resync"
+	pagesAreKept = 65 * Second // The pages of all earlier writes are stored by then.
+)
+
+func allKeepSums(s *stage) {
+	before := s.prepare
+	s.prepare = func() {
+		if before != nil {
+			before()
+		}
+		s.keepSums(1)
+		s.alwaysKeepsSums = true
+		for _, n := range s.Nodes {
+			n.vols[0].disk.makeRoomForSums()
+		}
+	}
+}
+
+func playInDoubt(t *testing.T, story func(*stage), setups ...setup) {
+	for _, l := range []verifiedLayout{
+		{"pair", 2, 2, nil},
+		{"two disks and a tie-breaker", 3, 2, []setup{majority, clients(nC)}},
+		{"three disks", 3, 3, []setup{majority}},
+	} {
+		t.Run(l.name, func(t *testing.T) {
+			play(t, l.nodes, func(s *stage) {
+				s.primary(nA)
+				s.write(nA, inDoubt-2, 5)
+				story(s)
+			}, append(append(l.setups, setups...), allKeepSums)...)
+		})
+	}
+}
+
+func (s *stage) rots(n int) { s.vol(n).disk.rot(inDoubt*unit.SectorsPerBit + 5) }
+
+func (s *stage) startAll() {
+	for n := range s.Nodes {
+		s.start(n)
+	}
+}
+
+func (s *stage) isWhole() {
+	s.await("equal disks", func() bool { return s.Quiet() && s.InSync() })
+}
+
+// hasNoRot has a Primary read the block, and demands that no rot was served or sent, and that none is left.
+func (s *stage) hasNoRot() {
+	s.isWhole()
+	if !s.Nodes[nA].Core.Primary() {
+		s.primary(nA)
+	}
+	s.ends(s.submit(nA, replication.OpRead, inDoubt), 0)
+	s.Run(10 * Second)
+	s.expect(s.Cover[rotGetsPast] == 0, "rot has left a disk")
+	s.expect(len(s.vol(nA).disk.rotten)+len(s.vol(nB).disk.rotten) == 0, "the rot is not mended")
+}
+
+// resumesBesidePeer promotes A again after the handshake with B, as its daemon does.
+func (s *stage) resumesBesidePeer() {
+	s.await("a connection", func() bool { return s.peer(nA, nB).Repl >= state.Established })
+	s.await("the Primary", func() bool { s.resumeAll(); return s.Nodes[nA].Core.Primary() && s.Nodes[nA].open() })
+}
+
+func TestCrashedDaemonSpreadsNoRot(t *testing.T) {
+	playInDoubt(t, func(s *stage) {
+		s.rots(nA)
+		s.replaceEngine(s.Nodes[nA])
+		s.resumesBesidePeer()
+		s.ends(s.submit(nA, replication.OpRead, inDoubt), 0)
+		s.hasNoRot()
+	}, slowly)
+}
+
+func TestPowerCutOfAllSpreadsNoRot(t *testing.T) {
+	for name, n := range map[string]int{"on the Primary": nA, "on a Secondary": nB} {
+		t.Run(name, func(t *testing.T) {
+			playInDoubt(t, func(s *stage) {
+				s.Run(pagesAreKept)
+				s.write(nA, inDoubt+1, 1)
+				s.powerOffAll()
+				s.rots(n)
+				s.startAll()
+				s.hasNoRot()
+			})
+		})
+	}
+}
+
+func TestBadSectorAfterAPowerCutStallsNoResync(t *testing.T) {
+	for name, n := range map[string]int{"on the Primary": nA, "on a Secondary": nB} {
+		t.Run(name, func(t *testing.T) {
+			playInDoubt(t, func(s *stage) {
+				s.powerOffAll()
+				s.spoil(n, inDoubt)
+				s.startAll()
+				s.isWhole()
+				s.primary(nA)
+				s.ends(s.submit(nA, replication.OpRead, inDoubt), 0)
+			})
+		})
+	}
+}
+
+func TestSurvivorsBadSectorInAnUnwrittenBlockStallsNoResync(t *testing.T) {
+	playInDoubt(t, func(s *stage) {
+		s.powerOff(nA)
+		s.Run(30 * Second)
+		s.spoil(nB, inDoubt+20)
+		s.start(nA)
+		if len(s.Nodes) > 2 && !s.client(s.Nodes[nC]) {
+			s.primary(nB) // A third disk in sync has the block that counts, and only a Primary can mend from it.
+		}
+		s.isWhole()
+	})
+}
+
+// In these stories the target's copy is older, and fits its checksum. The oracle would miss the newer write.
+func TestOlderCopyLoses(t *testing.T) {
+	losesAfterCrash := func(s *stage) {
+		s.replaceEngine(s.Nodes[nA])
+		s.healAll()
+		s.resumesBesidePeer()
+		s.ends(s.submit(nA, replication.OpRead, inDoubt), 0)
+		s.isWhole()
+		s.ends(s.submit(nA, replication.OpRead, inDoubt), 0)
+		s.expect(s.Cover[copyIsTaken] == 0, "the older copy has won")
+	}
+	t.Run("after the source has gone on alone", func(t *testing.T) {
+		playInDoubt(t, func(s *stage) {
+			s.Run(pagesAreKept)
+			s.leave(nB, nA)
+			s.write(nA, inDoubt, 1)
+			s.do(nB, command{Kind: replication.CmdConnect, Peer: nA})
+			s.link(nA, nB).Cut()
+			losesAfterCrash(s)
+		})
+	})
+	t.Run("under protocol A", func(t *testing.T) {
+		playInDoubt(t, func(s *stage) {
+			s.Run(pagesAreKept)
+			s.link(nA, nB).Cut()
+			s.ends(s.submit(nA, replication.OpWrite, inDoubt), 0)
+			losesAfterCrash(s)
+		}, async, func(s *stage) {
+			s.prepare = func() {
+				for _, l := range s.links {
+					l.Async = true
+				}
+			}
+		})
+	})
+	t.Run("after the target has lost its cache", func(t *testing.T) {
+		playInDoubt(t, func(s *stage) {
+			s.Run(pagesAreKept)
+			s.ends(s.submit(nA, replication.OpWrite, inDoubt), 0)
+			s.vol(nB).disk.cache = nil
+			s.powerOff(nB)
+			s.start(nB)
+			losesAfterCrash(s)
+		}, volatile)
+	})
+}
+
+// A write was under way at the crash. Either copy is right, until an application has seen one.
+func TestBlockThatWasReadStaysAsItIs(t *testing.T) {
+	play(t, 2, func(s *stage) {
+		s.primary(nA)
+		s.write(nA, inDoubt, 1)
+		s.Run(pagesAreKept)
+		s.link(nA, nB).Cut()
+		s.submit(nA, replication.OpWrite, inDoubt)
+		s.Run(50e6)
+		s.powerOffAll()
+		s.start(nA)
+		s.Do(s.Nodes[nA], command{Kind: replication.CmdPrimary, Force: true})
+		seen := s.vol(nA).disk.now.data[inDoubt*unit.SectorsPerBit]
+		s.expect(seen != s.vol(nB).disk.now.data[inDoubt*unit.SectorsPerBit], "the copies are equal")
+		s.ends(s.submit(nA, replication.OpRead, inDoubt), 0)
+		s.start(nB)
+		s.healAll()
+		s.are(state.UpToDate, nA, nB)
+		s.isWhole()
+		s.expect(s.vol(nA).disk.now.data[inDoubt*unit.SectorsPerBit] == seen, "the block has changed")
+	}, noCaches, allKeepSums)
+}
