@@ -86,7 +86,7 @@ func (l *life) stop() {
 	l.Cover["a stop under load"]++
 	l.editMeta(func(f *mdfile.File) { f.Super.Seal = md.SealWanted })
 	l.mayLoseSeal, l.isStopping = true, true
-	l.doubtIndex(l.used)
+	l.doubt(l.used)
 	l.settling++
 	l.guard.Stop(func() {
 		for _, f := range l.flying {
@@ -131,7 +131,7 @@ func (l *life) damageSums() {
 		l.overwrite(to+i*blockBytes, l.buffer[:])
 	}
 	if blocks, _ := l.blocksOf(to); !isPage && from == to {
-		l.doubtIndex(blocks)
+		l.doubt(blocks)
 	} else {
 		l.lose(blocks)
 	}

@@ -18,7 +18,7 @@
 //   - The Host hears of wrong data that are served in doubt, and such a block is not replaced afterwards.
 //   - A block must have its sum after a whole write, a zeroing, a request to Learn or a Relearn, until something else changes
 //     it or an error touches its sums. Two changes at one time spoil only the blocks that they share.
-//   - A crash may make hints only of the regions that the label lists, and loses no sum that was stored. A move loses none,
+//   - A crash may make hints only of the regions that the label lists, and loses no stored sum of data. A move loses none,
 //     and only a shrinking disk makes hints of its last region. A survey names each page in which data have no sure sum.
 //   - All sums are stored and every region is closed after Settle, and after a time without changes.
 //   - A discard of a region without sums writes nothing to the area.

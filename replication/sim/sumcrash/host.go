@@ -114,7 +114,7 @@ func (l *life) land(f *flight) {
 
 func (l *life) landRead(f *flight) {
 	l.disk.read(f.Off, f.Mem, true)
-	isSecond := &f.Mem[0] == &l.memory.scratch[blockBytes]
+	isSecond := l.isSecondRead(f)
 	if isSecond {
 		l.noteSecondRead(f)
 	}
@@ -128,6 +128,10 @@ func (l *life) landRead(f *flight) {
 		l.tracef("  misread")
 		l.noteMisread(f)
 	}
+}
+
+func (l *life) isSecondRead(f *flight) bool {
+	return f.Kind == checksum.Read && &f.Mem[0] == &l.memory.scratch[blockBytes]
 }
 
 // landChange does a write, a discard or a zeroing. One that fails may reach any of its sectors.
@@ -181,7 +185,9 @@ func (l *life) mayDropCache(f *flight) {
 	l.disk.dropCache()
 	f.hasDropped = true
 	for _, other := range l.flying {
-		other.isDoomed = true
+		if other.isDoomed = true; l.isSecondRead(other) { // The peers' copies follow the truth, which has just changed.
+			l.noteSecondRead(other)
+		}
 	}
 	for _, r := range l.requests {
 		r.mayBeStale = true

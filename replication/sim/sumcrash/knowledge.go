@@ -49,10 +49,11 @@ func (l *life) forgetAll(blocks []uint64) {
 	}
 }
 
-// doubt lets the Guard make hints of the pages of some blocks, and lose what it has not stored.
+// doubt lets the Guard make hints of the pages of some blocks, and lose what it has not stored. A zeroed block may lose its
+// entry too, because only the index has a page in which all blocks are zero.
 func (l *life) doubt(blocks []uint64) {
 	for _, n := range blocks {
-		if l.mayBeHinted[n/pageBlocks] = true; !l.known[n].isStored {
+		if l.mayBeHinted[n/pageBlocks] = true; !l.known[n].isStored || l.disk.block(n).isZero(false) {
 			l.forget(n)
 		}
 		for _, r := range l.requests {
@@ -61,16 +62,6 @@ func (l *life) doubt(blocks []uint64) {
 	}
 	for _, r := range l.requests {
 		r.isUpset = true
-	}
-}
-
-// doubtIndex follows the loss of an index. That alone has the pages in which all blocks are zero.
-func (l *life) doubtIndex(blocks []uint64) {
-	l.doubt(blocks)
-	for _, n := range blocks {
-		if l.disk.block(n).isZero(false) {
-			l.forget(n)
-		}
 	}
 }
 
@@ -118,9 +109,7 @@ func (l *life) excuseAreaFault(f *flight) {
 	case f.Off == l.plan.LabelAt():
 		l.doubt(nil)
 		l.mayLabelBeOld = true
-	case isIndex:
-		l.doubtIndex(blocks)
-	case f.Kind == checksum.Write:
+	case isIndex, f.Kind == checksum.Write:
 		l.doubt(blocks)
 	default:
 		l.lose(blocks)

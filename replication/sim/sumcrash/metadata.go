@@ -84,7 +84,7 @@ func (l *life) readPlan() {
 		failf("the disk gets a new seal without a cause")
 	case plan.IsNew:
 		l.Cover["a new seal"]++
-		l.doubtIndex(l.used)
+		l.doubt(l.used)
 	}
 	l.plan, l.mayLoseSeal = *plan, plan.IsNew // The Guard has yet to write the label.
 }

@@ -31,7 +31,7 @@ func (l *life) writeAs05() {
 		le.Uint64(index[offSeal+8:]) != at || l.chance(0.5)
 	l.tracef("release 0.5 writes to the region of block %d, and leaves its index void: %v", blocks[0], isVoid)
 	if isVoid || index[offFlags] != 0 {
-		l.doubtIndex(blocks)
+		l.doubt(blocks)
 	}
 	for _, n := range blocks {
 		hasNoSums := le.Uint16(index[offCounts+2*(n%regionBlocks/pageBlocks):]) == 0
