@@ -90,7 +90,7 @@ func (p *PeerDevice) copiesInSync(doubt look.Doubt) uint64 {
 }
 
 // copiesOfTarget returns the blocks of a doubt of which the target of our resync has a copy that may take the place of ours.
-// Every third disk has to get that copy too, unless it has been asked and had no better one.
+// Every third disk has to get that copy too.
 func (p *PeerDevice) copiesOfTarget(doubt look.Doubt) uint64 {
 	d := p.dev
 	isSource := p.repl.IsSource() || p.repl == state.Established && d.c.inUse() // The offer of a Primary may be yet to come.
@@ -98,9 +98,7 @@ func (p *PeerDevice) copiesOfTarget(doubt look.Doubt) uint64 {
 		return 0
 	}
 	return d.blocksWhere(doubt.First, doubt.Blocks, func(bit unit.Bit) bool {
-		wouldKeepOurs := func(q *PeerDevice) bool {
-			return q != nil && !q.client() && !q.isOwed(bit) && nodes.Set(doubt.Asked)&q.conn.node() == 0
-		}
+		wouldKeepOurs := func(q *PeerDevice) bool { return q != nil && !q.client() && !q.isOwed(bit) }
 		return p.mayBeAlike(bit) && (!p.isOwed(bit) || !slices.ContainsFunc(d.peerDevices(), wouldKeepOurs))
 	})
 }
@@ -117,7 +115,7 @@ func (q *question) span() look.Span {
 
 // stillCounts reports whether the peer's copies count as they did for the Prospect.
 func (q *question) stillCounts() bool {
-	p, doubt := q.p, look.Doubt{First: q.First, Blocks: q.Counts, Asked: ^uint32(0)}
+	p, doubt := q.p, look.Doubt{First: q.First, Blocks: q.Counts}
 	switch {
 	case q.session.HasEnded() || !p.conn.usable() || p.dev.store != q.store || p.dev.disk != state.UpToDate:
 		return false

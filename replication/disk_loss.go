@@ -23,6 +23,9 @@ func (c *Core) requestDiskDone(r *Request, errno int32) {
 	} else if r.op == OpRead {
 		errno = d.readResult(errno)
 	}
+	if r.op == OpRead && errno == 0 && d.parting.IsKnown() {
+		d.noteUseSinceParting(r.sector, r.sectors())
+	}
 	d.cache.done(r, errno == 0)
 	d.localDone()
 	c.mayProceed = c.mayProceed || len(c.waiters) > 0

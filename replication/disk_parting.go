@@ -65,7 +65,9 @@ func (p *PeerDevice) compareAtParting() likeness {
 
 // mayBeAlike reports whether the peer's copy of a block may be as right as ours, although the disks are not in sync.
 func (p *PeerDevice) mayBeAlike(bit unit.Bit) bool {
-	return p.likeness != wasUnlike && p.conn.net.Protocol == ProtocolC && !p.dev.c.cfg.LocalFlush && p.dev.parting.IsUnchanged(p.conn.node(), bit)
+	d := p.dev
+	answersAfterAllDisks := p.conn.net.Protocol == ProtocolC && !d.c.cfg.LocalFlush
+	return p.likeness != wasUnlike && answersAfterAllDisks && !d.parting.HasMetWriter && d.parting.IsUnchanged(p.conn.node(), bit)
 }
 
 // isUnchangedSinceParting is the target's part of that, for the range of a request.
@@ -78,16 +80,23 @@ func (r *peerReq) isUnchangedSinceParting() bool {
 	return first == end && !p.dev.c.cfg.LocalFlush
 }
 
-// noteWritesSinceParting runs in Ready, and sees every write that our disk is about to get. Only a write ends the parting from
-// a disk in sync, because two disks that have just met may look so until one of them offers its resync.
+// noteWritesSinceParting runs in Ready, and sees every write that our disk is about to get.
 func (d *Device) noteWritesSinceParting() {
 	d.parting.HasCache = d.parting.HasCache || d.c.resuming
+	writers := d.scene().primaries&^d.c.self() | d.place.writers&^d.parting.Writer
+	d.parting.HasMetWriter = d.parting.HasMetWriter || writers != 0
 	for i := range d.c.out.Disk {
 		if io := &d.c.out.Disk[i]; io.Vol == d.vol && io.Op != OpRead && io.Op != OpFlush {
-			d.parting.Join(^d.disksApart())
-			d.parting.Change(unit.Outward(io.Sector, unit.SectorsOf(uint64(io.Bytes))))
+			d.noteUseSinceParting(io.Sector, unit.SectorsOf(uint64(io.Bytes)))
 		}
 	}
+}
+
+// noteUseSinceParting follows a write, or a read of an application. Only that ends the parting from a disk in sync, because two
+// disks that have just met may look so until one of them offers its resync.
+func (d *Device) noteUseSinceParting(from, n unit.Sector) {
+	d.parting.Join(^d.disksApart())
+	d.parting.Change(unit.Outward(from, n))
 }
 
 // disksApart returns the other disks that are not in sync with ours.

@@ -70,7 +70,7 @@ func (c *change) scrubBeforeLoss(leaver *participant) error {
 			return err
 		}
 		if p.State == nil {
-			return fmt.Errorf("%s is no longer up on %s", c.resource, p.name)
+			return fmt.Errorf("%s is no longer up on %s: run 'urbdadm up %[1]s' there, and repeat the command", c.resource, p.name)
 		}
 		s := p.State.Scrubs().Latest
 		switch {
@@ -78,7 +78,7 @@ func (c *change) scrubBeforeLoss(leaver *participant) error {
 		case s.State == control.ScrubFinished:
 			return c.judgeScrub(s, leaver)
 		case !s.IsActive():
-			return fmt.Errorf("the scrub of %s has stopped: %s", c.resource, s.Why)
+			return fmt.Errorf("the scrub of %s has stopped: %s. Repeat the command", c.resource, s.Why)
 		case s.State == control.ScrubRunning:
 			if running = time.Now(); time.Since(reported) > reportPeriod {
 				reported = running
@@ -198,5 +198,5 @@ func (a *agent) beginScrub() (id uint64, err error) {
 	if s := r.Scrubs().Latest; s != nil && reply.Code().OK() {
 		return s.ID, nil
 	}
-	return 0, fmt.Errorf("the copies cannot be compared: %s", strings.Join(said.InfoText, " "))
+	return 0, fmt.Errorf("the copies cannot be compared: %s. Run 'urbdadm health' to see what the disks need", strings.Join(said.InfoText, " "))
 }

@@ -7,7 +7,7 @@ package look
 const QuestionBlocks = 64
 
 // Opinion names to the shell the digest by which a disk answers a question. The package checksum makes and reads it.
-const Opinion = "opinion of a disk"
+const Opinion = "opinion"
 
 // Doubt names blocks that our disk cannot vouch for.
 type Doubt struct {

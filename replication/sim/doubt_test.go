@@ -177,6 +177,25 @@ func TestOlderCopyLoses(t *testing.T) {
 	})
 }
 
+// B has a write that A has missed when they part, and the Primary answers it afterwards.
+func TestOlderCopyLosesBesideAThirdWriter(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nC)
+		s.write(nC, inDoubt, 1)
+		s.Run(pagesAreKept)
+		s.link(nC, nA).Cut()
+		write := s.vol(nC).Submit(replication.OpWrite, inDoubt*unit.SectorsPerBit, 1, false, nil)
+		s.await("the write on B", func() bool { return s.vol(nB).disk.now.data[write.sector] == write.valueOf(write.sector) })
+		s.cut(nA, nB)
+		s.ends(write, 0)
+		s.ends(s.vol(nC).Submit(replication.OpFlush, 0, 0, false, nil), 0)
+		s.heal(nA, nB, nC)
+		s.isWhole()
+		s.ends(s.submit(nC, replication.OpRead, inDoubt), 0)
+		s.expect(s.Cover[copyIsTaken] == 0, "the older copy has won")
+	}, majority, clients(nC), allKeepSums)
+}
+
 // A write was under way at the crash. Either copy is right, until an application has seen one.
 func TestBlockThatWasReadStaysAsItIs(t *testing.T) {
 	play(t, 2, func(s *stage) {

@@ -33,6 +33,10 @@ type Moment struct {
 // Parting is the last parting of a disk. The zero value knows of none.
 type Parting struct {
 	Moment
+	// HasMetWriter says that another node has been Primary since. A write of its may have reached the disk before the parting,
+	// and may have been answered afterwards without the other disk.
+	HasMetWriter bool
+
 	apart   nodes.Set
 	changed map[unit.Bit]*[extentBits / 64]uint64
 }
@@ -59,7 +63,7 @@ func (p *Parting) Join(those nodes.Set) {
 // IsKnown reports whether there is a parting.
 func (p *Parting) IsKnown() bool { return p.apart != 0 }
 
-// Change notes that some blocks are written, or are shown although nobody vouches for them.
+// Change notes that some blocks are written or shown.
 func (p *Parting) Change(first, end unit.Bit) {
 	for bit := first; bit < end && p.IsKnown(); {
 		extent := bit / extentBits
