@@ -10,6 +10,7 @@ import (
 	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/netlink"
+	"github.com/urbd/urbd/internal/cli/refusal"
 	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/internal/provision/reshape"
 	"github.com/urbd/urbd/internal/release"
@@ -55,7 +56,8 @@ func (c *change) scrubBeforeLoss(leaver *participant) error {
 	canAsk := func(p *participant) bool { return p.State != nil && p.session.Level >= release.Level06 }
 	at := slices.IndexFunc(c.reached(), canAsk)
 	if at < 0 {
-		return fmt.Errorf("no node of %s runs urbd %v, so the disks cannot be checked before %s gives one up. Upgrade a node, or use the urbdadm of the nodes", c.resource, release.Level06, leaver.name)
+		return refusal.Because("no node of %s runs urbd %v, so the disks cannot be checked before %s gives one up", c.resource, release.Level06, leaver.name).
+			Then("Upgrade a node, or use the urbdadm of the nodes.")
 	}
 	p := c.reached()[at]
 	fmt.Fprintf(c.out, "Comparing all copies while %s still has its disk.\n", leaver.name)
@@ -159,7 +161,8 @@ func (c *change) refuseLoss(leaver *participant, fault, next string) error {
 	if leaver.State == nil {
 		return fmt.Errorf("%s, and the disk of %s may have one. Run 'urbdadm up %s' there first", fault, leaver.name, c.resource)
 	}
-	return fmt.Errorf("the disk of %s may have the last good copy of a block: %s.\n%s. %s", leaver.name, fault, next, c.howToGoUnchecked(leaver))
+	return refusal.Because("the disk of %s may have the last good copy of a block: %s", leaver.name, fault).
+		Then("%s. %s.", next, c.howToGoUnchecked(leaver))
 }
 
 // nodeNames names a set of node-ids.
