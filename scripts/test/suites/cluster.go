@@ -16,11 +16,10 @@ import (
 var resources = [...]string{"test", "scratch"}
 
 // resourceText has the options that "urbdadm init" writes for two disks and a tie-breaker. The guest cannot run init
-// itself, because its nodes share a kernel and need different minors. Only ping-timeout is added: one emulated CPU
-// that runs three daemons and a test may take longer than half a second to answer a ping.
+// itself, because its nodes share a kernel and need different minors.
 const resourceText = `resource %[1]s {
 	options { quorum majority; on-no-quorum suspend-io; }
-	net { protocol C; cram-hmac-alg sha256; shared-secret "only for a guest"; verify-alg sha256; require-encryption yes; ping-timeout 100; }
+	net { protocol C; cram-hmac-alg sha256; shared-secret "only for a guest"; verify-alg sha256; require-encryption yes; }
 	on alice { node-id 0; address ${alice.addr}:779%[2]d; device minor 1%[2]d; disk ${alice.disk%[2]d}; meta-disk internal; }
 	on bob { node-id 1; address ${bob.addr}:779%[2]d; device minor 2%[2]d; disk ${bob.disk%[2]d}; meta-disk internal; }
 	on carol { node-id 2; address ${carol.addr}:779%[2]d; device minor 3%[2]d; disk none; }
