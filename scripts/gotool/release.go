@@ -51,10 +51,23 @@ func BuildPrograms(ctx context.Context, dir, commit string) error {
 			return copyPrograms(dir, BuiltRelease(built, commit), "...")
 		}
 	}
-	return buildCommit(ctx, commit, dir+"/", "./cmd/urbd", "./cmd/urbdadm", "./cmd/urbdsetup", "./cmd/urbdmeta")
+	return buildCommit(ctx, commit, dir+"/", releasePrograms...)
+}
+
+var releasePrograms = []string{"./cmd/urbd", "./cmd/urbdadm", "./cmd/urbdsetup", "./cmd/urbdmeta"}
+
+// FetchModules downloads the modules that the programs of a commit need. The tests that build them run in namespaces
+// without a network.
+func FetchModules(ctx context.Context, commit string) error {
+	return runInCommit(ctx, commit, "list", append([]string{"-deps"}, releasePrograms...)...)
 }
 
 func buildCommit(ctx context.Context, commit, out string, packages ...string) error {
+	return runInCommit(ctx, commit, "build", append([]string{"-trimpath", "-ldflags", "-X main.version=" + commit, "-o", out}, packages...)...)
+}
+
+// runInCommit runs a command of the go tool in the tree of a commit.
+func runInCommit(ctx context.Context, commit, verb string, args ...string) error {
 	dir, err := os.MkdirTemp("", "urbd-other-")
 	if err != nil {
 		return err
@@ -65,6 +78,6 @@ func buildCommit(ctx context.Context, commit, out string, packages ...string) er
 	if err != nil {
 		return fmt.Errorf("the tree of %s: %w\n%s", commit, err, text)
 	}
-	_, err = Run(ctx, append([]string{"build", "-C", dir, "-trimpath", "-ldflags", "-X main.version=" + commit, "-o", out}, packages...)...)
+	_, err = Run(ctx, append([]string{verb, "-C", dir}, args...)...)
 	return err
 }

@@ -89,6 +89,14 @@ func build(t *tally) error {
 			return err
 		}
 	}
+	for _, commit := range gotool.Releases {
+		if !gotool.HasCommit(commit) {
+			continue
+		}
+		if err := gotool.FetchModules(context.Background(), commit); err != nil {
+			return err
+		}
+	}
 	for _, commit := range gotool.Upgradable {
 		dir := gotool.BuiltRelease(built, commit)
 		err := os.RemoveAll(dir)
