@@ -67,6 +67,7 @@ func (l *life) crash() {
 		l.letOthersWrite()
 	case 1:
 		if !l.isHuge() { // A program moves the meta data, and leaves the sums behind.
+			l.storeSeal(md.SealWanted)
 			l.growBy(l.drawGrowth() + 16)
 			l.lose(l.used)
 		}

@@ -53,18 +53,12 @@ func (l *life) moveStored() {
 		return
 	}
 	l.readPlan()
-	capacity := l.firstCapacity
-	if capacity == l.meta.Capacity || l.chance(0.3) {
+	if l.firstCapacity == l.meta.Capacity || l.chance(0.3) {
 		l.growBy(l.drawGrowth() + 16)
-		capacity = l.meta.Capacity
-	}
-	to := l.planFor(capacity)
-	l.tracef("the stored sums move to %+v", to.Area)
-	check("move the sums", checksum.MoveStored(l.plan, to, &l.disk))
-	if capacity < l.meta.Capacity {
+	} else {
 		l.Cover["a disk shrinks"]++
-		l.resize(capacity)
-		l.doubt(l.usedBetween((to.Start/blockBytes-1)/regionBlocks*regionBlocks, l.end))
+		l.resize(l.firstCapacity)
+		l.doubt(l.usedBetween((l.planFor(l.firstCapacity).Start/blockBytes-1)/regionBlocks*regionBlocks, l.end))
 	}
-	l.storeSeal(md.Seal(to.Seal))
+	l.mayLoseSeal = false // The sums have moved with the meta data.
 }
