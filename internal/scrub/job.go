@@ -109,7 +109,7 @@ func (j *job) run(ctx context.Context) {
 }
 
 func (j *job) report() {
-	if mended := j.k.mends.takeAside(); !j.s.Options.IsErrand() {
+	if mended := j.k.mends.takeAside(); !j.s.Options.IsErrand() || j.s.Options.KeepPart != nil {
 		j.count(mended)
 	}
 	j.s.Step++

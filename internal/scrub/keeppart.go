@@ -50,7 +50,7 @@ func (j *job) keepPart(ctx context.Context) error {
 		j.s.Done = at - from
 		j.progress()
 	}
-	return nil
+	return j.k.awaitMendAside(ctx)
 }
 
 func (j *job) keepIn(ctx context.Context, part control.ScrubKeepPart, r mend.Range) error {
