@@ -22,8 +22,8 @@ const (
 	sickDigest     = "cff6c557ac355e96"
 	rotDigest      = "52ce8bc1b1a61717"
 	kernelsDigest  = "6453231b45dc1551"
-	sumsDigest     = "3c70bb8e1b3a0724"
-	pairSumsDigest = "6f3e3fc661b62880"
+	sumsDigest     = "3e4ce1cd99620f4f"
+	pairSumsDigest = "be5650112ed067f9"
 	defaultsDigest = "f5230ece444f039b"
 )
 
