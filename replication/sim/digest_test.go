@@ -12,9 +12,10 @@ import (
 func TestDigestCoversEveryEffect(t *testing.T) {
 	leftOut := []string{
 		"Conn.Why", "Reply.Text", "Trace.Why", // They are texts for people.
-		"Trace.Cause", // It explains a change, as Trace.Why does, and the change itself is in the digest.
-		"Send.Packet", // Node.send adds its bytes.
-		"States",      // They only repeat the trace for listeners, and lives leave them off.
+		"Trace.Cause",       // It explains a change, as Trace.Why does, and the change itself is in the digest.
+		"Send.Packet",       // Node.send adds its bytes.
+		"States",            // They only repeat the trace for listeners, and lives leave them off.
+		"Answers", "Coming", // Only a Guard hears them, and what it makes of them is in the later effects.
 	}
 	var fx replication.Effects
 	sum := func() (d digest) {
