@@ -42,7 +42,7 @@ func execute(start starter, args []string, stdin string, limit time.Duration) (O
 	}
 	o := Output{Stdout: out.String(), Stderr: errs.String(), Status: status(c)}
 	if ctx.Err() != nil {
-		return o, fmt.Errorf("%s: no end after %v\n%s", strings.Join(args, " "), Scale(limit), o.Stderr)
+		return o, fmt.Errorf("%s: no end after %v\n%s%s", strings.Join(args, " "), Scale(limit), lastOf(o.Stdout), o.Stderr)
 	}
 	var exit *exec.ExitError
 	if err != nil && !errors.As(err, &exit) && !errors.Is(err, exec.ErrWaitDelay) {
@@ -50,6 +50,9 @@ func execute(start starter, args []string, stdin string, limit time.Duration) (O
 	}
 	return o, nil
 }
+
+// lastOf returns the end of an output, which shows how far a command has come.
+func lastOf(output string) string { return output[max(len(output)-2000, 0):] }
 
 // status reads the exit status as a shell shows it.
 func status(c *exec.Cmd) int {

@@ -94,6 +94,11 @@ func (d *Disk) played(file string) string {
 			l.t.Errorf("lab: clean up: %v", err)
 		}
 	})
+	if l.opt.Profile == (Profile{}) { // A lab that plays hardware measures, and merges are a part of that.
+		if err := disk.keepRequestsApart(); err != nil { // A container may have /sys read-only.
+			l.t.Logf("lab: a bad sector may fail its neighbours too: %v", err)
+		}
+	}
 	d.bad = disk.Disk
 	return disk.Path()
 }

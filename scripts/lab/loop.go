@@ -28,7 +28,7 @@ func AttachLoop(file string) (dev *os.File, err error) {
 		config.Info.Flags = unix.LO_FLAGS_DIRECT_IO | unix.LO_FLAGS_AUTOCLEAR
 		copy(config.Info.File_name[:len(config.Info.File_name)-1], file)
 		if err = unix.IoctlLoopConfigure(int(dev.Fd()), &config); err == nil {
-			_ = setWriteCache(dev.Name(), "write back") // Only a lab that was killed has left anything else, and it could write there.
+			_ = resetQueue(dev.Name()) // Only a lab that was killed has left anything else, and it could write there.
 			return dev, nil
 		}
 		dev.Close()
@@ -36,6 +36,20 @@ func AttachLoop(file string) (dev *os.File, err error) {
 			return nil, fmt.Errorf("LOOP_CONFIGURE %s: %w", dev.Name(), err)
 		}
 	}
+}
+
+// setQueue sets an attribute of a loop device's queue. The device keeps it for its next user.
+func setQueue(dev, attribute, value string) error {
+	path := filepath.Join("/sys/block", filepath.Base(dev), "queue", attribute)
+	if now, err := os.ReadFile(path); err != nil || string(now) == value+"\n" {
+		return err
+	}
+	return os.WriteFile(path, []byte(value), 0)
+}
+
+// resetQueue takes back all that the lab sets.
+func resetQueue(dev string) error {
+	return errors.Join(setQueue(dev, "write_cache", "write back"), setQueue(dev, "nomerges", "0"))
 }
 
 // freeLoop opens a loop device that has no file.

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/urbd/urbd/scripts/test/native/fault"
@@ -86,7 +85,7 @@ func NewPlayedDisk(file string, size int64, noCache bool) (*PlayedDisk, error) {
 		return nil, errors.Join(fmt.Errorf("loop device: %w", err), disk.Close())
 	}
 	if noCache {
-		if err := setWriteCache(d.Path(), "write through"); err != nil {
+		if err := setQueue(d.Path(), "write_cache", "write through"); err != nil {
 			return nil, errors.Join(err, d.Close())
 		}
 	}
@@ -98,14 +97,9 @@ func (d *PlayedDisk) Path() string { return d.loop.Name() }
 
 // Close takes the disk away.
 func (d *PlayedDisk) Close() error {
-	return errors.Join(setWriteCache(d.Path(), "write back"), DetachLoop(d.loop), d.Disk.Close())
+	return errors.Join(resetQueue(d.Path()), DetachLoop(d.loop), d.Disk.Close())
 }
 
-// setWriteCache says whether a loop device passes flushes on. The device keeps that for its next user.
-func setWriteCache(dev, mode string) error {
-	path := filepath.Join("/sys/block", filepath.Base(dev), "queue/write_cache")
-	if now, err := os.ReadFile(path); err != nil || string(now) == mode+"\n" {
-		return err
-	}
-	return os.WriteFile(path, []byte(mode), 0)
-}
+// keepRequestsApart has the kernel merge no requests. A merged one fails as a whole, so a bad sector would now and then fail
+// the read of a block beside it.
+func (d *PlayedDisk) keepRequestsApart() error { return setQueue(d.Path(), "nomerges", "2") }

@@ -39,8 +39,11 @@ func TestPostgresRecovers(t *testing.T) {
 		return n
 	}
 	alpha.Sh("mkdir /srv/db; install -d -o postgres /srv/db/main; " +
-		asPostgres(t, "initdb --no-sync --no-locale --data-checksums --wal-segsize=1; "+startServer+"pgbench -iq; pg_ctl stop") + `
-		systemctl start volume; mkfs.ext4 -q -E nodiscard -d /srv/db /dev/drbd1; mount /dev/drbd1 /srv/db; ` + asPostgres(t, startServer))
+		asPostgres(t, "initdb --no-sync --no-locale --data-checksums --wal-segsize=1; "+startServer+"pgbench -iq; pg_ctl stop"))
+	// The stand-in for the device has no page cache, so mkfs would replicate each of its 50,000 small writes on its own.
+	alpha.Sh(`systemctl start volume; truncate -r /dev/drbd1 /srv/db.img; mkfs.ext4 -q -d /srv/db /srv/db.img
+		dd if=/srv/db.img of=/dev/drbd1 bs=1M conv=notrunc,sparse,fsync; rm /srv/db.img; mount /dev/drbd1 /srv/db`)
+	alpha.Sh(asPostgres(t, startServer))
 	load := alpha.Start("pgbench", alpha.Enter("sh", "-c", asPostgres(t, "exec pgbench --no-vacuum --client=4 --time=600"))...)
 
 	confirmed := 0
