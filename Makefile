@@ -44,7 +44,7 @@ DAEMONS := urbd urbd-exporter
 TOOLS := urbdadm urbdsetup urbdmeta
 PROGRAMS := $(DAEMONS) $(TOOLS)
 UNITS := urbd-exporter.service urbd.service urbd@.service urbd-promoter@.service urbd-device@.service urbd-handlers.socket urbd-handlers@.service \
-	urbd-scrub.service urbd-scrub.timer urbd-backup@.service urbd-witness.service
+	urbd-scrub.service urbd-scrub.timer urbd-backup@.service urbd-notify.service urbd-witness.service
 RULES := 59-urbd.rules 65-urbd.rules
 DRBD := $(if $(filter 1,$(DRBD_NAMES)),$(TOOLS:urbd%=drbd%))
 

@@ -101,6 +101,11 @@ var (
 	_            = add(Row{Root: VarLib, Pattern: "bin"})     // The chart copies the tools here.
 	_            = add(Row{Root: VarLib, Pattern: "volumes"}) // The CSI driver keeps its disks here, and removes them itself.
 
+	Notify         = add(Row{Root: Etc, Pattern: "notify.json"})
+	NotifyBook     = add(Row{Root: VarLib, Pattern: "notify-book.json"})
+	NotifyBookCopy = add(Row{Root: Run, Pattern: "notify-book.json"})
+	NotifyStatus   = add(Row{Root: Run, Pattern: "notify-status.json"})
+
 	_ = addAll(Run, "absent-handlers.json", "adjust.lock", "admin.next", "admin.sock", "connected.json", "crash", "crash.last", "handlers.sock",
 		"lock", "max_parallel_resyncs", "namespaces.json", "probe.sock", "supervisor.sock", "upgrade.sock", "views.sock",
 		"nbd/keeper", "nbd/turn-keeper")

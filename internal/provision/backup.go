@@ -36,8 +36,9 @@ func (c *change) spreadBackup(layout reshape.Layout) error {
 	return j.Spread(staying)
 }
 
-// spreadDuties gives the service and the repeated backup to the nodes of a layout.
+// spreadDuties gives the messages, the service and the repeated backup to the nodes of a layout.
 func (c *change) spreadDuties(layout reshape.Layout) error {
+	c.spreadMessages(layout)
 	if err := c.spreadService(layout); err != nil {
 		return err
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/urbd/urbd/internal/filelock"
 	"github.com/urbd/urbd/internal/folders"
 	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/notify/notifyfile"
 	"github.com/urbd/urbd/internal/proc/systemd"
 	"github.com/urbd/urbd/internal/service"
 	"github.com/urbd/urbd/internal/service/servicefile"
@@ -95,7 +96,7 @@ func (a *agent) inspect(q *changeRequest) (*inspection, error) {
 	}
 	a.survey = s
 	found := &inspection{survey: *s, Text: []byte(s.Existing), Named: q.Volume, HasService: servicefile.Exists(a.job.Resource),
-		HasBackup: farcopy.Look(a.job.Resource) != nil}
+		HasBackup: farcopy.Look(a.job.Resource) != nil, HasMessages: a.only == nil && notifyfile.Exists()}
 	found.Existing, found.Kept = "", a.leftovers()
 	if s, _ := servicefile.Read(a.job.Resource); s != nil { // The health of the node tells of a file that cannot be read.
 		found.ServiceMode = s.Mode

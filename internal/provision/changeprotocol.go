@@ -63,6 +63,7 @@ type inspection struct {
 	HasService  bool
 	ServiceMode servicefile.Mode // It is empty without a service that can be read.
 	HasBackup   bool             // It repeats a backup of the resource.
+	HasMessages bool             // "urbdadm notify" has set it up.
 	Sector      uint32           // The largest sector of the disks that are attached.
 	Room        uint64           // The bytes that the disk of the only volume has for it. It is 0 if no disk is attached.
 

@@ -18,6 +18,7 @@ const (
 	Provision Feature = "provision" // init, apply and destroy
 	Service   Feature = "service"   // service and move
 	Schedule  Feature = "schedule"  // backup --every
+	Notify    Feature = "notify"
 )
 
 // head is what the messages of all features have.

@@ -11,6 +11,7 @@ package remote
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -44,7 +45,7 @@ func isThisMachine(host string) bool {
 
 // Open starts the agent of a host, which may be written as user@host.
 func Open(host string, feature Feature, stderr io.Writer) (s *Session, err error) {
-	verb := verbOf05[feature]
+	verb := cmp.Or(verbOf05[feature], Verb)
 	name := host[strings.LastIndexByte(host, '@')+1:]
 	s = &Session{Host: host, feature: feature, IsLocal: isThisMachine(name) && os.Geteuid() == 0 && !HasRelay()}
 	if s.IsLocal {

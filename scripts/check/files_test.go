@@ -87,6 +87,7 @@ var storesElsewhere = map[string]string{
 	"control/node/internal/syncorder": "the file is the whole node's",
 	"internal/backup/folder":          "a folder of backups is the user's",
 	"internal/backup/setup":           "a folder of backups is the user's",
+	"internal/notify/teller":          "it is given its path",
 	"internal/ondisk/verifies":        "it is given its path",
 	"internal/scrub/scrubbed":         "it is given its folder",
 	"internal/view/views":             "it is given its path",

@@ -41,7 +41,7 @@ func TestInstall(t *testing.T) {
 	there := installed(t, dest)
 	for _, name := range []string{
 		"sbin/urbd", "sbin/urbd-exporter", "sbin/urbdadm", "sbin/drbdadm", "sbin/drbdsetup", "lib/systemd/system/urbd@.service", "lib/systemd/system/urbd-promoter@.service", "lib/udev/rules.d/65-urbd.rules",
-		"lib/systemd/system/urbd-scrub.timer", "lib/systemd/system/urbd-scrub.service", "lib/systemd/system/urbd-backup@.service", "lib/systemd/system/urbd-witness.service",
+		"lib/systemd/system/urbd-scrub.timer", "lib/systemd/system/urbd-scrub.service", "lib/systemd/system/urbd-backup@.service", "lib/systemd/system/urbd-witness.service", "lib/systemd/system/urbd-notify.service",
 		"share/man/man8/urbdadm.8", "share/man/man5/urbd.conf.5", "share/bash-completion/completions/urbdsetup", "share/doc/urbd/urbd.conf", "share/doc/urbd/NOTICES",
 		"share/doc/urbd/README.md", "share/doc/urbd/docs/first-steps.md", "share/doc/urbd/docs/internals/protocol.md",
 	} {

@@ -145,6 +145,11 @@ func withoutHearsay(all []Finding, answers map[string]answer) (kept []Finding) {
 // ofWholeCluster are the kinds that all nodes report together.
 var ofWholeCluster = []health.Kind{health.NoQuorum, health.NoGoodData, health.NoPromise, health.NoFailOver, health.ScrubOverdue, health.RestoreUnfinished, health.BackupOld}
 
+// IsOfWholeCluster reports whether all nodes report a finding together.
+func IsOfWholeCluster(f *health.Finding) bool {
+	return f.OfScrub || slices.Contains(ofWholeCluster, f.Kind)
+}
+
 func haveOneCause(a, b *Finding) bool {
 	family := func(f *Finding) health.Kind {
 		if f.Kind == health.NoPrimary {

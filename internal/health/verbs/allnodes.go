@@ -85,6 +85,8 @@ func (c command) nodesOfResources(names []string) (nodesOf map[string][]string, 
 
 func (c command) printOverview(o *allnodes.Overview) {
 	switch {
+	case c.Has("quiet") && o.Level == health.OK:
+		return
 	case c.Has("json"):
 		c.PrintJSON(o)
 		return

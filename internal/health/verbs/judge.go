@@ -19,6 +19,7 @@ import (
 	"github.com/urbd/urbd/internal/health"
 	"github.com/urbd/urbd/internal/health/allnodes"
 	"github.com/urbd/urbd/internal/jsonform"
+	"github.com/urbd/urbd/internal/notify/notifyfile"
 	"github.com/urbd/urbd/internal/proc/systemd"
 	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/internal/service/servicefile"
@@ -36,6 +37,18 @@ type judgement struct {
 
 // judge makes the report of this node on some resources, or on all. With a salt it adds their settings.
 func (c command) judge(names []string, salt string) health.NodeReport {
+	answer := c.judgeResources(names, salt)
+	problems := notifyfile.Problems()
+	for _, text := range problems {
+		answer.AddProblem(health.Warning, text)
+	}
+	if len(problems) > 0 {
+		answer.Summary += " Messages cannot be sent."
+	}
+	return answer
+}
+
+func (c command) judgeResources(names []string, salt string) health.NodeReport {
 	j := judgement{Call: c.Call, starting: systemd.Starting()}
 	var confErr error
 	var loading sync.WaitGroup

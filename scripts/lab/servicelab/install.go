@@ -90,7 +90,7 @@ func Install(t testing.TB, l *lab.Lab, repo string) (all Machines) {
 }
 
 func (m *Machine) installUnits(repo string) {
-	for _, name := range []string{"urbd.service", "urbd@.service", "urbd-promoter@.service", "urbd-backup@.service", "urbd-witness.service", "urbd-handlers.socket", "urbd-handlers@.service"} {
+	for _, name := range []string{"urbd.service", "urbd@.service", "urbd-promoter@.service", "urbd-backup@.service", "urbd-notify.service", "urbd-witness.service", "urbd-handlers.socket", "urbd-handlers@.service"} {
 		text, err := os.ReadFile(filepath.Join(repo, "scripts/dist", name))
 		if err != nil {
 			m.t.Fatal(err)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/urbd/urbd/internal/backup/repeater"
 	"github.com/urbd/urbd/internal/cli/getopt"
+	"github.com/urbd/urbd/internal/notify"
 	"github.com/urbd/urbd/internal/provision"
 	"github.com/urbd/urbd/internal/remote"
 	"github.com/urbd/urbd/internal/service"
@@ -26,8 +27,8 @@ func agentVerbs() []verb.Verb {
 
 func runAgent(c *verb.Call) int {
 	handlers := map[remote.Feature]remote.Handler{
-		remote.Provision: provision.Handler(nil), remote.Service: service.Handler(c.Setup), remote.Schedule: repeater.Handler()}
-	if c.Has("only") { // A service or a schedule would run programs of the caller's choice.
+		remote.Provision: provision.Handler(nil), remote.Service: service.Handler(c.Setup), remote.Schedule: repeater.Handler(), remote.Notify: notify.Handler()}
+	if c.Has("only") { // A service, a schedule or a message would run programs of the caller's choice.
 		resource, disk, _ := strings.Cut(c.Last("only"), ":")
 		handlers = map[remote.Feature]remote.Handler{remote.Provision: provision.Handler(&provision.Confinement{Resource: resource, Disk: disk})}
 	}

@@ -8,6 +8,7 @@ import (
 	checksums "github.com/urbd/urbd/internal/checksums/verbs"
 	"github.com/urbd/urbd/internal/health"
 	healthverbs "github.com/urbd/urbd/internal/health/verbs"
+	notify "github.com/urbd/urbd/internal/notify/verbs"
 	"github.com/urbd/urbd/internal/ondisk/nohandler"
 	"github.com/urbd/urbd/internal/proc/systemd"
 	provision "github.com/urbd/urbd/internal/provision/verbs"
@@ -20,7 +21,7 @@ import (
 // This file enters the verbs that the features bring along, and is their verb.Tool.
 
 func init() {
-	for _, v := range slices.Concat(agentVerbs(), backup.All, checksums.All, healthverbs.All, provision.All, scrub.All, service.All, view.All) {
+	for _, v := range slices.Concat(agentVerbs(), backup.All, checksums.All, healthverbs.All, notify.All, provision.All, scrub.All, service.All, view.All) {
 		c := command{name: v.Name, noConfig: true, usage: v.Usage, help: v.Help, details: v.Details, example: v.Example, usageCode: v.UsageCode,
 			run: func(a *app, _ []target) int { return v.Run(a.callOf(&v)) }}
 		if v.IsExpert {

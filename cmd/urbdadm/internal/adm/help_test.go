@@ -8,7 +8,7 @@ import (
 )
 
 func TestHelpListsTheEverydayCommands(t *testing.T) {
-	const want = "doctor init up down adjust service move primary secondary may-stop health status wait-sync apply destroy " +
+	const want = "doctor init up down adjust service move primary secondary may-stop health notify status wait-sync apply destroy " +
 		"scrub checksums split-brain backup restore view"
 	row := regexp.MustCompile(`(?m)^  ([a-z-]+)  +[A-Z]`)
 	for _, word := range []string{"--help", "help"} {

@@ -28,6 +28,7 @@ var tasks = []task{
 	}},
 	{"Look and wait", []summary{
 		{"health", "Say what is wrong, what is at risk, and what to do."},
+		{"notify", "Have all nodes send a message when something is wrong."},
 		{"status", "Show the roles, disks and connections."},
 		{"wait-connect", "Wait until the peers are connected."},
 		{"wait-sync", "Wait until a resync or a verify has ended."},
@@ -96,7 +97,7 @@ var tasks = []task{
 var everyday = []string{
 	"doctor", "init", "up", "down", "adjust",
 	"service", "move", "primary", "secondary", "may-stop",
-	"health", "status", "wait-sync",
+	"health", "notify", "status", "wait-sync",
 	"apply", "destroy",
 	"scrub", "checksums", "split-brain",
 	"backup", "restore", "view",

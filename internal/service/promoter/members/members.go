@@ -76,7 +76,7 @@ type Query struct {
 
 // nodesOwn are units without which a node does not work, or cannot be reached.
 var nodesOwn = []string{"systemd-*", "dbus.*", "dbus-broker.*", "ssh.*", "sshd.*", "networking.service", "NetworkManager*", "ifup@*",
-	"modprobe@*", "getty@*", "user@*", "urbd.service", "urbd@*", "urbd-promoter@*", "urbd-backup@*", "urbd-handlers*"}
+	"modprobe@*", "getty@*", "user@*", "urbd.service", "urbd@*", "urbd-promoter@*", "urbd-backup@*", "urbd-notify.service", "urbd-handlers*"}
 
 func (u *Unit) isNodesOwn() bool {
 	return u.IsSpecial || slices.ContainsFunc(nodesOwn, func(pattern string) bool {

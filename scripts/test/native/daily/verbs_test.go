@@ -41,6 +41,9 @@ var testedElsewhere = map[string][]string{
 	"backup-node": backupTests,
 	"restore":     {features + "backup/e2e/restore_test.go", "TestRestore_Refusals", "TestRestore_RepeatedAfterInterruption"},
 
+	"notify":   {features + "notify/e2e/notify_test.go", "TestMessages"},
+	"notifier": {features + "notify/e2e/notify_test.go", "TestMessages"},
+
 	"repeater":      {features + "backup/farcopy/e2e/every_test.go", "TestEvery"},
 	"repeater-node": {features + "backup/farcopy/e2e/every_test.go", "TestEvery"},
 }

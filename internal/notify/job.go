@@ -1,0 +1,207 @@
+package notify
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"reflect"
+	"slices"
+
+	"github.com/urbd/urbd/internal/notify/notifyfile"
+	"github.com/urbd/urbd/internal/notify/teller"
+	"github.com/urbd/urbd/internal/prose"
+	"github.com/urbd/urbd/internal/release"
+	"github.com/urbd/urbd/internal/remote"
+)
+
+// A Job is one command on all nodes.
+type Job struct {
+	Hosts    []string
+	DryRun   bool
+	Out, Err io.Writer
+
+	nodes []*node
+}
+
+type node struct {
+	*remote.Session
+	reply // The last one.
+}
+
+func (n *node) ask(q request) error {
+	n.reply = reply{}
+	return n.Ask(q, &n.reply)
+}
+
+func (j *Job) reach(host string) error {
+	s, err := remote.Open(host, remote.Notify, j.Err)
+	if err != nil {
+		return err
+	}
+	n := &node{Session: s}
+	if err = n.ask(request{Do: stepLook}); err == nil {
+		j.nodes = append(j.nodes, n)
+		return nil
+	}
+	if hasAnswered := s.Close() == nil; hasAnswered && s.Level < release.Level06 {
+		return fmt.Errorf("%s runs a release of urbd that sends no messages. Install %v there, or leave it out with --without", host, release.Current)
+	}
+	return err
+}
+
+func (j *Job) close() {
+	for _, n := range j.nodes {
+		_ = n.Close() // Each step has had its answer.
+	}
+}
+
+// describe has no part of the URL.
+func describe(s *notifyfile.Settings) string {
+	var names []string
+	for _, w := range teller.Ways(s) {
+		names = append(names, w.Name)
+	}
+	if len(names) == 0 {
+		return "no messages"
+	}
+	return "messages " + prose.List(names, "and")
+}
+
+// Set replaces the settings of all nodes. It changes none unless all could send.
+func (j *Job) Set(s *notifyfile.Settings) error {
+	defer j.close()
+	if err := remote.ReachAll(j.Hosts, j.reach); err != nil {
+		return err
+	}
+	for _, n := range j.nodes {
+		if err := n.ask(request{Do: stepCheck, Settings: s}); err != nil {
+			return remote.Unchanged(err)
+		}
+	}
+	if err := j.change(request{Do: stepInstall, Settings: s}); err != nil || j.DryRun {
+		return err
+	}
+	fmt.Fprintln(j.Out, "'urbdadm notify test' has each node send a test.")
+	return nil
+}
+
+// Remove ends the messages of all nodes.
+func (j *Job) Remove() error {
+	defer j.close()
+	if err := remote.ReachAll(j.Hosts, j.reach); err != nil {
+		return err
+	}
+	return j.change(request{Do: stepRemove})
+}
+
+func (j *Job) change(q request) error {
+	for _, n := range j.nodes {
+		if j.DryRun {
+			fmt.Fprintf(j.Out, "%s would send %s.\n", n.Host, describe(q.Settings))
+			continue
+		}
+		before := n.Settings
+		if err := n.ask(q); err != nil {
+			return fmt.Errorf("%w. Repeat the command when that is mended", err)
+		}
+		fmt.Fprintf(j.Out, "%s sends %s.\n", n.Host, describe(q.Settings))
+		if before != nil && describe(before) != describe(q.Settings) {
+			fmt.Fprintf(j.Out, "  So far it has sent %s.\n", describe(before))
+		}
+	}
+	return nil
+}
+
+// onEach goes on after a node that cannot be reached, and prints the problems of the others. do reports whether all is well.
+func (j *Job) onEach(do func(*node) bool) (isWell bool) {
+	defer j.close()
+	isWell = true
+	for _, host := range j.Hosts {
+		if err := j.reach(host); err != nil {
+			fmt.Fprintf(j.Out, "%v.\n", err)
+			isWell = false
+			continue
+		}
+		n := j.nodes[len(j.nodes)-1]
+		isWell = do(n) && isWell
+		for _, text := range n.Problems {
+			fmt.Fprintf(j.Out, "  %s\n", text)
+		}
+	}
+	return isWell
+}
+
+// Show prints what each node sends.
+func (j *Job) Show() error {
+	isWell := j.onEach(func(n *node) bool {
+		fmt.Fprintf(j.Out, "%s sends %s.\n", n.Host, describe(n.Settings))
+		return len(n.Problems) == 0
+	})
+	switch {
+	case slices.ContainsFunc(j.nodes, func(n *node) bool { return !reflect.DeepEqual(n.Settings, j.nodes[0].Settings) }):
+		return errors.New("the nodes have different settings. Repeat 'urbdadm notify' with all its options")
+	case !isWell:
+		return errors.New("not all nodes are known to send their messages. Correct what is listed above")
+	case j.nodes[0].Settings == nil:
+		fmt.Fprintln(j.Out, "'urbdadm help notify' says how to set them up.")
+	}
+	return nil
+}
+
+// Test has each node send a test by each of its ways.
+func (j *Job) Test() error {
+	isWell := j.onEach(func(n *node) bool {
+		if n.Settings == nil {
+			fmt.Fprintf(j.Out, "%s sends no messages. Run 'urbdadm notify' with --mail, --url-file or --program.\n", n.Host)
+			return false
+		}
+		if j.DryRun {
+			fmt.Fprintf(j.Out, "%s would test its %s.\n", n.Host, describe(n.Settings))
+			return true
+		}
+		if err := n.ask(request{Do: stepTest}); err != nil {
+			fmt.Fprintf(j.Out, "%v.\n", err)
+			return false
+		}
+		isWell := true
+		for i, w := range teller.Ways(n.Settings) {
+			if i < len(n.Failures) && n.Failures[i] != "" {
+				fmt.Fprintf(j.Out, "%s could not send a test %s: %s.\n", n.Host, w.Name, n.Failures[i])
+				isWell = false
+			} else {
+				fmt.Fprintf(j.Out, "%s has sent a test %s.\n", n.Host, w.Name)
+			}
+		}
+		return isWell
+	})
+	if !isWell {
+		return errors.New("the test has failed. Correct what is listed above, and repeat it")
+	}
+	return nil
+}
+
+// Spread gives the settings that one of Hosts has to those of staying that lack them. A node gets them also if it lacks
+// sendmail or the program, so that its health says so until that is mended.
+func (j *Job) Spread(staying []string) (err error) {
+	defer j.close()
+	for _, host := range j.Hosts {
+		err = errors.Join(err, j.reach(host))
+	}
+	i := slices.IndexFunc(j.nodes, func(n *node) bool { return n.Settings != nil })
+	if i < 0 {
+		return err
+	}
+	s := j.nodes[i].Settings
+	for _, n := range j.nodes {
+		if n.Settings != nil || !slices.Contains(staying, n.Host) {
+			continue
+		}
+		failure := n.ask(request{Do: stepInstall, Settings: s})
+		if failure == nil {
+			fmt.Fprintf(j.Out, "%s has got the settings for %s.\n", n.Host, describe(s))
+			failure = n.ask(request{Do: stepCheck, Settings: s})
+		}
+		err = errors.Join(err, failure)
+	}
+	return err
+}

@@ -1,0 +1,109 @@
+package notify
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/urbd/urbd/internal/health"
+	"github.com/urbd/urbd/internal/health/allnodes"
+	"github.com/urbd/urbd/internal/notify/news"
+	"github.com/urbd/urbd/internal/prose"
+	"github.com/urbd/urbd/internal/service/servicefile"
+)
+
+// This file gives each finding a topic, which is the same on all nodes that see the same cause.
+
+// These kinds are not those of a finding about a resource.
+const (
+	nodeProblem  = "node-problem"
+	serviceMoved = "service-moved"
+)
+
+var (
+	// ofOwnNode and ofPeer have the kinds by which a node and its peers say the same about that node.
+	ofOwnNode = map[health.Kind]string{health.NotUp: "absent", health.NoDisk: "no-disk", health.OldData: "old-data"}
+	ofPeer    = map[health.Kind]string{health.NotConnected: "absent", health.NoPrimary: "absent", health.PeerNoDisk: "no-disk", health.PeerOldData: "old-data"}
+
+	// ofLink are the kinds that both ends of a connection report.
+	ofLink = []health.Kind{health.SplitBrain, health.PathDown, health.Resync, health.ResyncPaused, health.ResyncStalled, health.BlocksDiffer,
+		health.VerifyCutShort, health.BadNetwork, health.UnstableLink, health.SecretUntried, health.WeakSecret}
+)
+
+// lookOf turns the judgement of a node into a look.
+func lookOf(report *health.NodeReport) news.Look {
+	var sights []news.Sight
+	if len(report.Problems) > 0 {
+		level := news.Warning
+		if len(report.Resources) == 0 { // Otherwise the level may be that of a resource.
+			level = news.Level(report.Level)
+		}
+		sights = append(sights, news.Sight{Topic: nodeProblem + " " + report.Node, Level: level,
+			Story: news.Story{Kind: nodeProblem, About: report.Node, Reason: strings.Join(report.Problems, " ")}})
+	}
+	isUp, explained := map[string]bool{}, map[[2]string]bool{}
+	for _, r := range report.Resources {
+		isUp[r.Name] = r.Role != ""
+		for _, f := range r.Findings {
+			sights = append(sights, sightsOf(report.Node, r.Name, &f)...)
+			for _, kind := range f.Consequences {
+				explained[[2]string{r.Name, string(kind)}] = true
+			}
+		}
+	}
+	return news.Look{Sights: sights, Hides: func(s news.Story) bool {
+		if up, isListed := isUp[s.Resource]; isListed {
+			return !up || explained[[2]string{s.Resource, s.Kind}]
+		}
+		return s.Resource != "" && len(report.Problems) > 0 // Without a problem, the resource has been removed.
+	}}
+}
+
+// sightsOf has a sight for each peer of a finding, because peers come back one by one.
+func sightsOf(node, resource string, f *health.Finding) (sights []news.Sight) {
+	peers := f.AllPeers()
+	if len(peers) == 0 {
+		peers = []string{""}
+	}
+	for _, peer := range peers {
+		subject, about := fmt.Sprint(f.Kind, " ", node, " ", peer), node
+		switch {
+		case allnodes.IsOfWholeCluster(f) || f.Kind == health.ServiceDown || f.Kind == health.ServiceHeld:
+			subject, about = string(f.Kind), ""
+		case ofOwnNode[f.Kind] != "":
+			subject = ofOwnNode[f.Kind] + " " + node
+		case peer == "":
+		case ofPeer[f.Kind] != "":
+			subject, about = ofPeer[f.Kind]+" "+peer, peer
+		case slices.Contains(ofLink, f.Kind):
+			about = min(node, peer) + " and " + max(node, peer)
+			subject = string(f.Kind) + " " + about
+		default:
+			about = node + " and " + peer
+		}
+		target := resource
+		if f.Volume != nil {
+			target = fmt.Sprint(resource, "/", *f.Volume)
+		}
+		sights = append(sights, news.Sight{Topic: target + " " + subject, Level: news.Level(f.Level),
+			Story: news.Story{Resource: resource, Kind: string(f.Kind), About: about, Reason: f.Reason, Risk: f.Risk, Next: f.Next}})
+	}
+	return sights
+}
+
+// lastMove returns the last move in the history of a service, if it has one.
+func lastMove(resource string, h servicefile.History) []news.Sight {
+	for i := len(h) - 1; i > 0; i-- {
+		from, to := h[i-1], h[i]
+		if from.Node == to.Node {
+			continue
+		}
+		return []news.Sight{{Topic: resource + " " + serviceMoved, Level: news.Warning, Count: max(to.Moves, 1), At: news.Time(to.Began+1) * 1000,
+			Story: news.Story{Resource: resource, Kind: serviceMoved, About: to.Node,
+				Reason: fmt.Sprintf("The service has moved from %s to %s at %s, which is its move number %d. Why it left: %s.",
+					from.Node, to.Node, prose.DateWithZone(to.Began), to.Moves, strings.TrimSuffix(cmp.Or(from.Why, "that is not known"), ".")),
+				Next: fmt.Sprintf("'urbdadm service %s history' lists all moves.", resource)}}}
+	}
+	return nil
+}
