@@ -440,6 +440,16 @@ func (c *Core) Facts(now int64) []VolumeFacts {
 	return all
 }
 
+// Voters returns a bit for each node-id that has a vote in the newest record of any volume.
+func (c *Core) Voters() (set uint32) {
+	for _, d := range c.vols {
+		if d.recorded() {
+			set |= uint32(d.ledger.rules.Newest().Voters)
+		}
+	}
+	return set
+}
+
 // mayBeBehind goes by what would keep us from being promoted. With "quorum off" nothing would, and every absent disk counts
 // that may have good data.
 func (d *Device) mayBeBehind() bool {

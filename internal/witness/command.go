@@ -64,6 +64,7 @@ type Command struct {
 	folder                      Folder
 	listen, logFormat, logLevel string
 	siteLimit                   int
+	isFolderNamed               bool
 }
 
 // Run does what the arguments say. A witness runs until ctx ends.
@@ -75,6 +76,10 @@ func (c *Command) Run(ctx context.Context, args []string) error {
 	if len(words) == 0 {
 		return c.serve(ctx)
 	}
+	return c.runVerb(words)
+}
+
+func (c *Command) runVerb(words []string) error {
 	var run func() error
 	switch verb, n := words[0], len(words); {
 	case verb == "token" && n == 2:
@@ -90,8 +95,10 @@ func (c *Command) Run(ctx context.Context, args []string) error {
 	default:
 		return fmt.Errorf("%q is no command of the witness. Nothing was done. 'urbd witness --help' lists the commands", strings.Join(words, " "))
 	}
-	if _, err := c.folder.sites(); errors.Is(err, fs.ErrNotExist) && words[0] != "token" {
-		return fmt.Errorf("%s is not the folder of a witness. Name that folder with --state", c.folder)
+	// Only a start makes a folder that nobody has named. A token in a second folder would be known to no witness.
+	if _, err := c.folder.sites(); errors.Is(err, fs.ErrNotExist) && (words[0] != "token" || !c.isFolderNamed && !exists(string(c.folder))) {
+		return fmt.Errorf("%s is not the folder of a witness. Nothing was done. Start the witness first. If it runs, "+
+			"give this command as the user who has started it, or name its folder with --state", c.folder)
 	}
 	if err := c.actAsOwner(); err != nil {
 		return err
@@ -104,7 +111,7 @@ func (c *Command) parse(args []string) (words []string, err error) {
 	f := flag.NewFlagSet("urbd witness", flag.ContinueOnError)
 	f.SetOutput(io.Discard)
 	state := f.String("state", "", "The witness keeps its tokens and votes in this `folder`. The default is "+systemFolder+
-		",\nor ~/.local/state/urbd-witness on a machine without that folder, for a user who is not root.")
+		".\nA user who is not root has ~/.local/state/urbd-witness, if that exists or the other one does not.")
 	f.StringVar(&c.listen, "listen", ":"+link.DefaultPort, "Listen at this `address`, which is [HOST]:PORT or a port.")
 	f.IntVar(&c.siteLimit, "site-limit", DefaultSiteLimit, "A site may have this `number` of volumes.")
 	f.StringVar(&c.logFormat, "log-format", "console", "Write the log as json, or as console for people to read.")
@@ -126,15 +133,30 @@ func (c *Command) parse(args []string) (words []string, err error) {
 	if _, err := strconv.Atoi(c.listen); err == nil {
 		c.listen = ":" + c.listen
 	}
-	folder, err := filepath.Abs(cmp.Or(*state, defaultFolder()))
-	c.folder = Folder(folder)
+	folder, err := filepath.Abs(cmp.Or(*state, defaultFolder(systemFolder, usersFolder())))
+	c.folder, c.isFolderNamed = Folder(folder), *state != ""
 	return words, err
 }
 
-func defaultFolder() string {
+// defaultFolder chooses between the system's folder and the user's, which may be "". A user's witness keeps its folder
+// when that of the system appears later.
+func defaultFolder(systems, users string) string {
+	if users != "" && (exists(users) || !exists(systems)) {
+		return users
+	}
+	return systems
+}
+
+func exists(name string) bool {
+	_, err := os.Lstat(name)
+	return err == nil
+}
+
+// usersFolder returns "" for root, and for a user without a home.
+func usersFolder() string {
 	home, err := os.UserHomeDir()
-	if _, missing := os.Lstat(systemFolder); missing == nil || os.Geteuid() == 0 || err != nil {
-		return systemFolder
+	if os.Geteuid() == 0 || err != nil {
+		return ""
 	}
 	return filepath.Join(cmp.Or(os.Getenv("XDG_STATE_HOME"), filepath.Join(home, ".local", "state")), "urbd-witness")
 }

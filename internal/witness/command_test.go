@@ -56,3 +56,22 @@ func TestCommands(t *testing.T) {
 		t.Errorf("a witness without sites has made one: %q", printed)
 	}
 }
+
+func TestTokenMakesNoFolderThatNobodyHasNamed(t *testing.T) {
+	c := Command{folder: Folder(filepath.Join(t.TempDir(), "default"))}
+	if err := c.runVerb([]string{"token", "default"}); err == nil || !strings.Contains(err.Error(), "as the user who has started it") || exists(string(c.folder)) {
+		t.Errorf("token: %v", err)
+	}
+}
+
+func TestDefaultFolder(t *testing.T) {
+	there, alsoThere := t.TempDir(), t.TempDir()
+	missing, alsoMissing := filepath.Join(there, "a"), filepath.Join(there, "b")
+	for _, c := range []struct{ systems, users, want string }{
+		{there, alsoThere, alsoThere}, {there, missing, there}, {missing, alsoMissing, alsoMissing}, {missing, "", missing},
+	} {
+		if got := defaultFolder(c.systems, c.users); got != c.want {
+			t.Errorf("%+v: %s", c, got)
+		}
+	}
+}

@@ -19,9 +19,8 @@ import (
 
 // A volume is one that the core has.
 type volume struct {
-	said       link.Volume // As it was last described.
-	isLeaving  bool        // The core has been told to remove it.
-	storeFails bool
+	said      link.Volume // As it was last described.
+	isLeaving bool        // The core has been told to remove it.
 }
 
 // sightingsGrid has the sightings of all busy resources stored at a few moments, in ns. With the core's own wait
@@ -43,16 +42,6 @@ func netOf(said *link.Resource) *replication.NetConf {
 	ours.IntegrityAlg, ours.VerifyAlg, ours.CsumsAlg = theirs.IntegrityAlg, theirs.VerifyAlg, theirs.CsumsAlg
 	ours.Timeout, ours.PingInt, ours.PingTimeo, ours.KoCount = theirs.Timeout, theirs.PingInt, theirs.PingTimeout, theirs.KoCount
 	return &ours
-}
-
-// serversNamedWithout returns the servers that are named by those with a link, except for one of them.
-func (v *voter) serversNamedWithout(node uint8) (servers uint32) {
-	for other, p := range v.peers {
-		if other != node && p.session != nil {
-			servers |= p.session.said.Servers
-		}
-	}
-	return servers
 }
 
 // configure has the core follow a description and the registration.
@@ -102,8 +91,11 @@ func (v *voter) addPeer(node uint8, said *link.Resource) {
 	v.command(replication.Command{Kind: replication.CmdConnect, Peer: node}, nil)
 }
 
-// removePeer removes a server that has no link. If the core is not through with it, the next description tries again.
+// removePeer removes a server. If the core is not through with it, the next description tries again.
 func (v *voter) removePeer(node uint8) {
+	if c := v.sessionOf(node); c != nil {
+		v.lose(c, link.ErrNoMember)
+	}
 	v.command(replication.Command{Kind: replication.CmdDisconnect, Peer: node, Force: true}, nil)
 	v.command(replication.Command{Kind: replication.CmdDelPeer, Peer: node}, nil)
 	if _, stays := v.core.ConnOf(node); !stays {
@@ -192,12 +184,11 @@ func (v *voter) store(x replication.StoreVote) {
 		}
 		v.stores.Done()
 		v.resume(func() {
-			if d := v.volumes[uint16(x.Vol)]; d != nil && !x.OfSightings && d.storeFails != (err != nil) {
-				if d.storeFails = err != nil; d.storeFails {
-					v.r.log.Error().Err(err).Int("volume", x.Vol).Msg("the vote cannot be stored, so the witness does not count. Make its folder writable")
-				}
+			if err != nil {
+				v.storeFailed(err)
 			}
 			v.command(replication.Command{Kind: replication.CmdVoteStored, Vol: x.Vol, OfSightings: x.OfSightings, Unstored: err != nil}, nil)
+			v.r.dropLeavers()
 		})
 	}()
 }

@@ -4,6 +4,7 @@
 //	         witness.go    who the caller is, and what it wishes (package link)
 //	         site.go       what one token may use; calls.go dials its servers
 //	         resource.go   what the servers have said of a resource, and its file
+//	         members.go    which servers it has; barred.go has the keys that were replaced
 //	         voter.go      a replication.Core without a disk, and its effects
 //	         session.go    one link: frames to packets, and back
 //
@@ -13,5 +14,5 @@
 // A witness has no configuration of its own for a resource. It does what an administrator would do on a tie-breaker to
 // follow the servers' descriptions. The record is safe under every order of such changes.
 //
-// folder.go has the files, and command.go the command line.
+// folder.go has the files, probe.go finds out whether they can be written, and command.go has the command line.
 package witness

@@ -13,6 +13,7 @@ import (
 
 	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/filelock"
+	"github.com/urbd/urbd/internal/jsonform"
 	"github.com/urbd/urbd/internal/stored"
 	"github.com/urbd/urbd/internal/witness/link"
 )
@@ -20,6 +21,7 @@ import (
 // A Folder has all that a witness keeps:
 //
 //	sites.json                            the sites and their tokens. Only commands change it, and a running witness follows
+//	site-NUMBER/barred.json               the resources whose keys have been replaced
 //	site-NUMBER/resources/NUMBER.json     a registration
 //	site-NUMBER/votes/NUMBER/             the votes of that resource (package votes)
 //
@@ -28,7 +30,7 @@ type Folder string
 
 var (
 	sitesFile = stored.Kind{IsPrivate: true, IsIndented: true, Limit: stored.LargeLimit,
-		Next: "Move the whole folder away, make new tokens, and give them to 'urbdadm apply --witness' at each site"}
+		Next: "Undo an edit of it, if there was one. Otherwise move the whole folder away, make new tokens, and give them to 'urbdadm apply --witness' at each site"}
 	registrationFile = stored.Kind{IsPrivate: true, Next: "It is written again when a server of that resource connects"}
 )
 
@@ -49,7 +51,7 @@ type siteList struct {
 type registration struct {
 	Name    string           `json:"name"`
 	Node    uint8            `json:"node"`    // The witness's node-id.
-	Servers map[uint8]server `json:"servers"` // Those that have connected, by node-id.
+	Servers map[uint8]server `json:"servers"` // By node-id. No other server gets a link.
 }
 
 type server struct {
@@ -94,6 +96,9 @@ func (f Folder) registered(site link.Number) (all []link.Number, err error) {
 func (f Folder) sites() ([]siteEntry, error) {
 	var list siteList
 	err := sitesFile.Read(f.sitesPath(), &list)
+	if refusal, ok := errors.AsType[*stored.Error](err); ok && !refusal.IsOfLaterRelease {
+		list, err = f.reformattedSites(err)
+	}
 	for i := range list.Sites {
 		s := &list.Sites[i]
 		if s.token, err = link.ParseToken(s.Token); err != nil {
@@ -101,6 +106,25 @@ func (f Folder) sites() ([]siteEntry, error) {
 		}
 	}
 	return list.Sites, err
+}
+
+// reformattedSites reads a file of sites that a JSON tool has laid out anew. A new start would cost every site its witness,
+// so the file is accepted if its values still fit its checksum. refusal is the error for any other file.
+func (f Folder) reformattedSites(refusal error) (siteList, error) {
+	type checked struct {
+		Checksum string      `json:"checksum"`
+		Sites    []siteEntry `json:"sites"`
+	}
+	var found, due checked
+	text, err := sitesFile.ReadBytes(f.sitesPath())
+	if err != nil || jsonform.Unmarshal(text, &found) != nil || found.Checksum == "" {
+		return siteList{}, refusal
+	}
+	text, err = sitesFile.Encode(siteList{found.Sites})
+	if err != nil || jsonform.Unmarshal(text, &due) != nil || due.Checksum != found.Checksum {
+		return siteList{}, sitesFile.Refuse(f.sitesPath(), errors.New("its checksum is wrong, so it is damaged or was edited"))
+	}
+	return siteList{found.Sites}, nil
 }
 
 // create makes the folder if it is missing.

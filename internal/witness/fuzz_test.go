@@ -70,7 +70,7 @@ func FuzzPort(f *testing.F) {
 	w := must(Open(Config{Folder: folder, SiteLimit: 1e6, Log: zerolog.New(log).Level(zerolog.ErrorLevel)}))
 	defer w.Close()
 	s, key := w.site(token.Site()), token.Key(link.Number{1}, 0)
-	clean := func() { s.resource(key.Resource).remove() }
+	clean := func() { s.resource(key.Resource).remove(key.Node, false) }
 
 	f.Add(false, recorded(func(c net.Conn) { w.answer(w.lobby.enter(c), nil) }, func(c net.Conn) { must(link.Introduce(c, key)) }))
 	f.Add(false, []byte("urbdwit1 another site's number"))

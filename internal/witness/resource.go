@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"math/bits"
 	"net/netip"
 	"os"
@@ -133,9 +132,17 @@ func (r *resource) close() {
 	r.stopVoter()
 }
 
-// remove deletes the resource. The registration goes last, so that no votes are left which no limit counts.
-func (r *resource) remove() error {
+// remove deletes the resource for one of its servers, and with bars makes its keys useless. The registration goes last, so
+// that no votes are left which no limit counts.
+func (r *resource) remove(by uint8, bars bool) error {
 	err := r.do(func() error {
+		if _, isMember := r.stored.Servers[by]; !isMember && len(r.stored.Servers) > 0 {
+			return link.ErrNoMember
+		}
+		var unbarred error
+		if bars {
+			unbarred = r.site.bar(r.number)
+		}
 		r.stopVoter()
 		err := os.RemoveAll(votes.Dir(r.site.w.Folder.ofSite(r.site.number), r.number.String()))
 		if err == nil {
@@ -146,7 +153,7 @@ func (r *resource) remove() error {
 		}
 		r.log.Info().Msg("the resource is removed")
 		r.retire()
-		return nil
+		return unbarred
 	})
 	if err == errClosed {
 		return nil
@@ -162,19 +169,24 @@ func (r *resource) retire() {
 // admit gives a server its link, in place of one that it may have had.
 func (r *resource) admit(c *session, hello *link.Hello) error {
 	return r.do(func() error {
-		if err := r.follow(c, hello.Resource); err != nil {
+		err := error(link.ErrNoMember)
+		if !r.site.isBarred(r.number) {
+			err = r.follow(c, hello.Resource)
+		}
+		if err != nil {
 			if r.weight == 0 {
 				r.retire() // A caller who is turned away leaves nothing behind.
 			}
 			return err
 		}
 		r.voter.connect(c)
+		r.dropLeavers() // The votes may have been read only now.
 		return nil
 	})
 }
 
-// follow takes a server's description. The resource has the servers that this server or another one with a link names,
-// and the volumes that any of them has named last. So a change takes full effect when all servers have made it.
+// follow takes a server's description. The resource has the servers that members.go gives it, and the volumes that any
+// of them has named last. So a change takes full effect when all servers have made it.
 func (r *resource) follow(c *session, said *link.Resource) error {
 	if err := said.Check(c.id.Node); err != nil {
 		return err
@@ -182,13 +194,11 @@ func (r *resource) follow(c *session, said *link.Resource) error {
 	if len(r.stored.Servers) > 0 && said.Witness != r.stored.Node {
 		return fmt.Errorf("it gives the witness the node-id %d, and the resource is registered with %d", said.Witness, r.stored.Node)
 	}
-	servers := said.Servers
-	if r.voter != nil {
-		servers |= r.voter.serversNamedWithout(c.id.Node)
+	servers, err := r.serversWith(c.id.Node, said)
+	if err != nil {
+		return err
 	}
-	next := registration{Name: said.Name, Node: said.Witness, Servers: map[uint8]server{}}
-	maps.Copy(next.Servers, r.stored.Servers)
-	maps.DeleteFunc(next.Servers, func(node uint8, _ server) bool { return servers&(1<<node) == 0 })
+	next := registration{Name: said.Name, Node: said.Witness, Servers: r.registered(servers)}
 	next.Servers[c.id.Node] = serverOf(c, said)
 	if err := r.store(next, servers); err != nil {
 		return err
@@ -268,7 +278,7 @@ func (r *resource) take(c *session, frame link.Channel, body []byte) (cost int, 
 		return messageCost, err
 	}
 	err = r.follow(c, &said)
-	if _, lacksRoom := errors.AsType[link.Refusal](err); lacksRoom { // The volumes that the resource has keep their vote.
+	if errors.Is(err, link.ErrFull) || errors.Is(err, link.ErrCannotStore) { // The volumes that the resource has keep their vote.
 		r.log.Warn().Err(err).Msg("the witness cannot follow a change of the resource")
 		return messageCost, nil
 	}

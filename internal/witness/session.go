@@ -30,6 +30,7 @@ type session struct {
 	tcp, secure net.Conn
 	release     release.Level  // Of the server.
 	said        *link.Resource // The server's last description.
+	told        link.News      // The last news that the server was sent.
 
 	room     []byte    // For a frame. It belongs to the goroutine that reads.
 	received [2][]byte // The beginning of the next packet, by link.Channel.

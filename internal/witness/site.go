@@ -31,6 +31,9 @@ type site struct {
 	busyUntil time.Time // When the site will have paid for the packets that it has sent.
 	calls     map[string]*call
 	given     []string // The addresses that the operator wants dialed.
+	barred    []string // The numbers of the resources whose keys have been replaced, the oldest first.
+
+	barring sync.Mutex // It is held while barred is written to its file, and is taken before mu.
 }
 
 const (
@@ -49,6 +52,7 @@ func (w *Witness) openSite(e siteEntry) (*site, error) {
 	s := &site{w: w, number: e.token.Site(), token: e.token, stores: make(chan struct{}, storesAtOnce),
 		resources: map[link.Number]*resource{}, calls: map[string]*call{}}
 	s.log = w.Log.With().Str("site", e.Name).Logger().Sample(&zerolog.BurstSampler{Burst: uint32(10 * w.SiteLimit), Period: time.Hour})
+	s.loadBarred()
 	numbers, err := w.Folder.registered(s.number)
 	for _, n := range numbers {
 		r := s.newResource(n)
@@ -185,7 +189,7 @@ func (s *site) grant(c *session, hello *link.Hello) (*resource, error) {
 			return nil, link.ErrUnknownToken
 		}
 		if hello.Wish == link.WishRemove {
-			return nil, r.remove()
+			return nil, r.remove(c.id.Node, hello.Bars)
 		}
 		if err := r.admit(c, hello); err != errClosed { // Otherwise another caller has removed it meanwhile.
 			return r, err

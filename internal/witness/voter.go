@@ -23,6 +23,8 @@ type voter struct {
 	peers   map[uint8]*peer // By node-id.
 	volumes map[uint16]*volume
 
+	storeFails bool // A store has failed, and no probe has succeeded since.
+
 	replies map[uint64]func(replication.Reply) // By the ID of the command.
 	lastID  uint64
 	later   []func() // What follows from effects. It steps the core, which it must not while the effects are read.
@@ -112,6 +114,7 @@ func (v *voter) settle() {
 		v.later = v.later[1:]
 		next()
 	}
+	v.tellServers()
 	at := v.core.NextTimer()
 	for _, p := range v.peers {
 		if p.pingAt != 0 && p.pingAt <= now() {

@@ -11,6 +11,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -38,6 +39,8 @@ type Witness struct {
 	lobby    lobby
 	tasks    sync.WaitGroup
 	strayLog zerolog.Logger // For what anybody can cause.
+
+	folderTrouble atomic.Value // The string that FolderTrouble returns.
 
 	life context.Context
 	end  context.CancelFunc
@@ -89,6 +92,7 @@ func (w *Witness) Close() {
 func (w *Witness) Serve(ctx context.Context, ln net.Listener) {
 	context.AfterFunc(ctx, func() { _ = ln.Close() })
 	w.tasks.Go(w.watch)
+	w.tasks.Go(w.watchFolder)
 	for ctx.Err() == nil {
 		c, err := ln.Accept()
 		if err == nil {

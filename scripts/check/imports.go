@@ -106,7 +106,7 @@ var rules = []rule{
 	{dir: "internal/notify/news", pure: true},
 	{dir: "internal/notify/notifyfile", allow: []string{unix}},
 	{dir: "internal/notify/teller", allow: []string{"internal/notify/news", "internal/notify/notifyfile", zerolog}},
-	{dir: "internal/provision", allow: append([]string{"replication/disk"}, toolParts...)},
+	{dir: "internal/provision", allow: append([]string{"replication/disk", "replication/state"}, toolParts...)},
 	{dir: "internal/provision/reshape", allow: []string{"replication/forecast"}, pure: true},
 	{dir: "internal/scrub", allow: []string{"control", "internal/gossip", "internal/health/logbook", "internal/scrub/...", "replication/checksum", "replication/look", "replication/unit", zerolog}},
 	{dir: "internal/scrub/mend", allow: []string{"golang.org/x/sync/semaphore", "replication/look", "replication/unit"}},
@@ -121,7 +121,7 @@ var rules = []rule{
 	{dir: "internal/view/verbs", allow: toolParts},
 	{dir: "internal/view/viewer", allow: toolParts},
 	{dir: "internal/view/views", allow: []string{"internal/view/...", "replication/checksum", "replication/engine/...", "replication/unit", unix, zerolog}},
-	{dir: "internal/witness", allow: []string{"internal/ondisk/votes", "internal/witness/link", "replication", "replication/state", "replication/uuid", "transport/wire", unix, zerolog}},
+	{dir: "internal/witness", allow: []string{"internal/health/machine", "internal/ondisk/votes", "internal/witness/link", "replication", "replication/state", "replication/uuid", "transport/wire", unix, zerolog}},
 	{dir: "internal/witness/link", allow: []string{"transport/ktls", "transport/route", "transport/tcpstate", "transport/wire", unix}},
 
 	// The daemon, which wires all this together.

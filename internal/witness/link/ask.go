@@ -12,16 +12,22 @@ import (
 
 // Check finds out whether a witness can be reached, knows a token, and would take another resource. It changes nothing.
 func Check(ctx context.Context, address string, t Token) error {
-	return ask(ctx, address, t.NewKeys(0)[0], WishCheck)
+	return ask(ctx, address, t.NewKeys(0)[0], Hello{Wish: WishCheck})
 }
 
 // Remove has a witness forget the resource of a key, with its votes. A server that still has such a key would register
 // the resource again, without a vote.
 func Remove(ctx context.Context, address string, k Key) error {
-	return ask(ctx, address, k, WishRemove)
+	return ask(ctx, address, k, Hello{Wish: WishRemove})
 }
 
-func ask(ctx context.Context, address string, k Key, wish Wish) error {
+// Bar is Remove for a resource that goes on with other keys. The witness then refuses the old ones. A witness of 0.5 only
+// forgets the resource.
+func Bar(ctx context.Context, address string, k Key) error {
+	return ask(ctx, address, k, Hello{Wish: WishRemove, Bars: true})
+}
+
+func ask(ctx context.Context, address string, k Key, hello Hello) error {
 	ctx, cancel := context.WithTimeout(ctx, Patience)
 	defer cancel()
 	c, err := new(net.Dialer).DialContext(ctx, "tcp", address)
@@ -32,7 +38,7 @@ func ask(ctx context.Context, address string, k Key, wish Wish) error {
 	context.AfterFunc(ctx, func() { _ = c.Close() })
 	secure, err := Introduce(c, k)
 	if err == nil {
-		_, err = greet(secure, Hello{Wish: wish})
+		_, err = greet(secure, hello)
 	}
 	switch {
 	case err == nil:

@@ -8,6 +8,7 @@
 //	frames          Hello ──►
 //	                                  ◄── Welcome
 //	                DRBD's two streams both ways, and a Resource whenever the server's has changed
+//	                                  ◄── News, whenever they have changed
 //
 // The server does not wait for that one byte, so a link takes three round trips with TCP's. Nothing depends on an address,
 // and the ID holds only random numbers and a node-id.

@@ -139,6 +139,28 @@ func (t Token) NewKeys(nodes ...uint8) (keys []Key) {
 	return keys
 }
 
+// KeyFor returns a key of a resource that is new to the witness, and whose number tells for which servers it was made.
+// servers is any text that changes when one of them is replaced.
+func (t Token) KeyFor(servers string) Key {
+	return t.Key(t.marked(t.NewKeys(0)[0].Resource, servers), 0)
+}
+
+// IsFor reports whether the key is a sibling of one that KeyFor has made with these arguments.
+func (k Key) IsFor(t Token, servers string) bool {
+	return k.IsOf(t) && k.Resource == t.marked(k.Resource, servers)
+}
+
+// marked replaces the last three bytes of a number with a checksum of the other five and of servers.
+func (t Token) marked(n Number, servers string) Number {
+	const random = 5
+	sum, err := hkdf.Key(sha256.New, t.secret[:], []byte("urbd witness servers 1"), string(n[:random])+servers, len(n)-random)
+	if err != nil {
+		panic("link: mark a number: " + err.Error())
+	}
+	copy(n[random:], sum)
+	return n
+}
+
 // IsOf reports whether the key was made from a token.
 func (k Key) IsOf(t Token) bool { return k == k.Sibling(t, k.Node) }
 

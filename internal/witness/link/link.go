@@ -8,10 +8,12 @@ import (
 	"net"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/urbd/urbd/internal/jsonform"
 	"github.com/urbd/urbd/internal/release"
 )
 
@@ -23,6 +25,7 @@ type Link struct {
 
 	provedConn
 	streams [2]*net.UnixConn // Our ends, by Channel.
+	news    atomic.Pointer[News]
 
 	mu        sync.Mutex
 	described []byte // The frame of the newest description.
@@ -74,6 +77,16 @@ func (l *Link) Describe(r *Resource) {
 		default:
 		}
 	}
+}
+
+// News returns what the witness has told last, or nil.
+func (l *Link) News() *News { return l.news.Load() }
+
+// IsLocal reports whether the witness is at an address of this machine. A connection to such an address comes from it too.
+func (l *Link) IsLocal() bool {
+	ours, _ := l.tcp.LocalAddr().(*net.TCPAddr)
+	theirs, _ := l.tcp.RemoteAddr().(*net.TCPAddr)
+	return ours != nil && theirs != nil && (theirs.IP.IsLoopback() || theirs.IP.Equal(ours.IP))
 }
 
 // Break ends the link as a failing network would.
@@ -138,8 +151,10 @@ func (l *Link) receive() {
 		if err != nil {
 			break
 		}
-		if room = body; c != Message { // A later release may have something to say.
+		if room = body; c != Message {
 			_, _ = l.streams[c].Write(body) // It fails when the owner has gone, which forward notices.
+		} else if news := new(News); jsonform.Unmarshal(body, news) == nil {
+			l.news.Store(news)
 		}
 	}
 	_, _ = l.streams[Data].CloseWrite(), l.streams[Control].CloseWrite()

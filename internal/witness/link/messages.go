@@ -45,6 +45,13 @@ type Hello struct {
 	Wish Wish `json:"wish"`
 	Greeting
 	Resource *Resource `json:"resource,omitempty"`
+	Bars     bool      `json:"bars,omitempty"` // With WishRemove: no key of the resource is ever to get a link again.
+}
+
+// News is what a witness tells on a link after its Welcome, and after each change. 0.5 tells none.
+type News struct {
+	Reaches     uint32 `json:"reaches"` // A bit for the node-id of each server that has a link.
+	CannotStore bool   `json:"cannot_store,omitempty"`
 }
 
 // Welcome answers a Hello. It has no text, because a server shows nothing that a witness has worded.
@@ -62,6 +69,7 @@ const (
 	ErrFull         Refusal = "full"
 	ErrUnfit        Refusal = "unfit"
 	ErrCannotStore  Refusal = "store"
+	ErrNoMember     Refusal = "member"
 )
 
 func (r Refusal) Error() string {
@@ -72,6 +80,8 @@ func (r Refusal) Error() string {
 		return "the site has as many volumes as the witness allows, which 'urbd witness --site-limit' sets"
 	case ErrUnfit:
 		return "the witness cannot serve the resource as it is configured, and its log says why"
+	case ErrNoMember:
+		return "the witness does not count this server among those of the resource: it has been removed or replaced, its key is an old one, or the other server has not told of it yet"
 	case ErrCannotStore:
 		return "the witness cannot write to its folder, and its log says why"
 	}
