@@ -178,6 +178,14 @@ type ConnectionFacts struct {
 	// ServiceNote is what the promoter of a connected peer has said last, in JSON. It is "{}" if no promoter is heard from
 	// there, and empty if the peer has not told.
 	ServiceNote string `nla:"41,service_note,max=3900"`
+
+	// TellsOfVote says that the peer is connected, and has told the next three fields. Kernel DRBD and 0.5 do not.
+	TellsOfVote     bool   `nla:"56,tells_of_vote"`
+	Reaches         uint32 `nla:"57,reaches"`           // A bit for the node-id of each node that the peer is connected to.
+	CannotStoreVote bool   `nla:"58,cannot_store_vote"` // The peer's folder would not take a vote now.
+	HostsWitness    bool   `nla:"59,hosts_witness"`     // The witness is at an address of the peer's machine.
+	// IsLocalWitness says that the peer is a witness at an address of this machine.
+	IsLocalWitness bool `nla:"60,is_local_witness"`
 }
 
 // PeerDeviceFacts explain the state of a volume on a peer.

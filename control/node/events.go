@@ -95,6 +95,7 @@ func (r *resource) publishReport(report engine.Report) {
 		}
 		batches = append(batches, pathsFirst(control.Diff(before, tree))...)
 		r.published.tree, r.published.status = &tree[0], s
+		r.followReach(s, report.Lost)
 	}
 	if report.Lost {
 		r.log.Warn().Msg("states changed faster than they could be published: listeners of events2 have missed some, and are told so")

@@ -80,6 +80,7 @@ func (r *resource) examine(used map[uint32]bool) control.Resource {
 			c.Facts.MetAsPrimary = s.Conns[i].MetAsPrimary
 			c.Facts.LacksScrubs = c.Info.State == genl.Connected && !s.Conns[i].AnswersLooks
 			addLastVerifies(c, &s.Conns[i])
+			r.addVoteNote(c, s.Conns[i].Release)
 		}
 	}
 	for i := range out.Devices {

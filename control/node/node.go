@@ -92,6 +92,9 @@ type Node struct {
 	namespaces   netns.Table
 	folderLooks  folderLooks
 
+	votesUnwritable atomic.Bool // The last look of watchVoteFolder has found that.
+	endFolderWatch  func()
+
 	watchesNamespaces atomic.Bool // The goroutine of watchNamespaces runs.
 	hasSuccessor      atomic.Bool // ExpectSuccessor was called.
 	takesTurns        atomic.Bool // The previous daemon still serves some of the resources.
@@ -138,6 +141,7 @@ func New(cfg Config) (*Node, error) {
 		n.noteMountedDisks()
 	}
 	n.publisher.init(n)
+	n.endFolderWatch = n.watchVoteFolder()
 	if n.linkWatcher, err = linkwatch.Start(n.connector.Retry, cfg.Log); err != nil {
 		cfg.Log.Warn().Err(err).Msg("links and addresses are not watched: connections may come back later")
 	}
@@ -159,6 +163,7 @@ func (n *Node) Close() error {
 	n.closed = true
 	n.mu.Unlock()
 	n.endViews()
+	n.endFolderWatch()
 	if n.linkWatcher != nil {
 		n.linkWatcher.Close()
 	}

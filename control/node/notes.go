@@ -24,6 +24,7 @@ const (
 	topicScrub     topic = 2 // A scrub.Note.
 	topicRestore   topic = 3 // An unfinished.Note.
 	topicService   topic = 4 // The note of a promoter.
+	topicVote      topic = 5 // A voteNote.
 )
 
 // sendNote sends a note to a peer.
@@ -45,6 +46,8 @@ func (r *resource) onNote(from uint8, note []byte) {
 		}
 	case topicService:
 		r.onServiceNote(from, text)
+	case topicVote:
+		r.onVoteNote(from, text)
 	case topicScrub:
 		var n scrub.Note
 		if jsonform.Unmarshal(text, &n) == nil {

@@ -60,6 +60,7 @@ type resource struct {
 
 	published    published
 	serviceNotes serviceNotes
+	voteNotes    voteNotes
 
 	mends        mends
 	mendLoopOnce sync.Once

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"errors"
 	"io/fs"
 	"os"
@@ -57,6 +58,21 @@ func (n *Node) lookAtVotes() *folderLook {
 		close(look.done)
 	}()
 	return look
+}
+
+// watchVoteFolder tells the peers of all resources whenever the folder begins or ceases to fail, until end is called.
+func (n *Node) watchVoteFolder() (end func()) {
+	ctx, end := context.WithCancel(context.Background())
+	if n.keepsVotes() {
+		look := func() string { return machine.WhyUnwritable(votes.Dir(n.cfg.VarLib, "")) }
+		go machine.WatchFolder(ctx, folderPatience, look, func(why string) {
+			n.votesUnwritable.Store(why != "")
+			for _, r := range n.resourceList() {
+				r.tellOfVote()
+			}
+		})
+	}
+	return end
 }
 
 // hasLostVoteFiles reports whether the resource has had a stored vote, and its folder is now missing or has none.

@@ -34,7 +34,11 @@ func leaving(r *control.Resource, inOrder bool) (all []Harm) {
 	}
 	for i := range r.Devices {
 		v := volumeOf(r, &r.Devices[i])
-		all = append(append(all, v.takesOnlyCopy("")...), v.takesQuorum(r, inOrder)...)
+		harms := append(v.takesOnlyCopy(""), v.takesQuorum(r, inOrder)...)
+		if len(harms) == 0 && !inOrder {
+			harms = v.strandsVotes(r)
+		}
+		all = append(all, harms...)
 	}
 	return all
 }

@@ -152,6 +152,7 @@ func Judge(r *control.Resource, in Context) Report {
 	j.scrubs()
 	j.rescuedBlocks()
 	j.voteFolder()
+	j.witnessOnServer()
 	j.configuration()
 	j.promoter()
 	j.backup()

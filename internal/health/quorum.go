@@ -11,11 +11,16 @@ import (
 )
 
 // This file explains a volume's quorum. It counts no votes itself: the daemon's core says what holds and what a loss
-// would do, and package forecast says what the options allow for.
+// would do, package forecast says what the options allow for, and failover.go adds what the core cannot know.
 
-// nodesWithUnstoredVote names the voters that fail to store their vote.
+// cannotStore reports whether a peer has failed to store its vote, or says that it would.
+func (v *volume) cannotStore(p peer) bool {
+	return p.Facts.VoteUnstored || HasPromise(v.Device) && p.conn.Facts.CannotStoreVote
+}
+
+// nodesWithUnstoredVote names the voters that cannot store their vote.
 func (v *volume) nodesWithUnstoredVote() []string {
-	names := v.names(func(p peer) bool { return p.Facts.VoteUnstored })
+	names := v.names(v.cannotStore)
 	if v.Facts.VoteUnstored {
 		return append([]string{thisNode}, names...)
 	}
@@ -53,14 +58,24 @@ func (j *judge) unstoredVotes(v *volume) {
 	}
 	f := v.finding(VotesUnwritable, Warning, "")
 	f.Reason = fmt.Sprintf("The vote for %s cannot be stored on %s, and does not count for quorum.", v.target(), prose.List(names, "and"))
-	f.Doing, f.Risk = "The daemon tries every second to store the votes.", "Quorum has fewer votes to spare than you have configured."
+	f.Doing, f.Risk = "The votes count again by themselves when they can be stored.", "Quorum has fewer votes to spare than you have configured."
+	if fatal := electorateOf(j.r, v).fatalLosses(); v.Info.HasQuorum && len(fatal) > 0 {
+		f.Risk = "The loss of " + prose.List(fatal, "or") + " could stop I/O."
+	}
 	node := j.Node
-	if f.Peers = v.names(func(p peer) bool { return p.Facts.VoteUnstored }); !v.Facts.VoteUnstored {
+	if f.Peers = v.names(v.cannotStore); !v.Facts.VoteUnstored {
 		f.Peer, node = f.Peers[0], f.Peers[0]
 	} else if len(f.Peers) == 0 {
 		f.causes, f.effect = []cause{func(other *Finding) bool { return other.Kind == VotesUnwritable && other.Volume == nil }}, f.Reason
 	}
-	f.Advise("Make "+j.voteFolders(names)+" writable. The log has the error.", Command{node, j.journal().Args})
+	switch mend := "Make " + j.voteFolders(names) + " writable"; {
+	case j.isWitness(node):
+		f.Advise(mend+", with room to spare. If its disk has failed, start another witness, and give that to 'urbdadm apply' with --witness.", j.askOn(node))
+	case slices.ContainsFunc(v.peers, func(p peer) bool { return p.name() == node && !p.Facts.VoteUnstored }):
+		f.Advise(mend+", with room to spare.", j.askOn(node)) // No store has failed yet, so its log has nothing.
+	default:
+		f.Advise(mend+". The log has the error.", Command{node, j.journal().Args})
+	}
 	j.add(f)
 }
 
@@ -70,6 +85,8 @@ func (j *judge) spareVotes(v *volume) {
 	if len(lost) > 0 {
 		j.note("The vote for %s has been lost on %s, and does not count for quorum until the other voters have admitted a new one.", v.target(), prose.List(lost, "and"))
 	}
+	voters := electorateOf(j.r, v)
+	stranding := voters.fatalLosses()
 	switch decisive := v.names(func(p peer) bool { return p.Facts.Decisive }); {
 	case v.Facts.Votes == 0:
 		return
@@ -77,11 +94,14 @@ func (j *judge) spareVotes(v *volume) {
 		j.note("%s has quorum with %s and none to spare: losing %s stops I/O.", v.target(), v.votes(), prose.List(decisive, "or"))
 	case j.r.Facts.VotesUnwritable != "": // The core learns of that only when it has a vote to store.
 		j.note("%s has quorum with %s. This node could not store its vote for a fail-over.", v.target(), v.votes())
+	case len(stranding) > 0:
+		j.note("%s has quorum with %s, but could not count on it without %s.", v.target(), v.votes(), prose.List(stranding, "or"))
 	case v.Facts.VotesPresent > 1:
 		j.note("%s has quorum with %s, and keeps it if any one peer is lost.", v.target(), v.votes())
 	default:
 		j.note("%s has quorum with %s, because the absent nodes cannot go on without this one.", v.target(), v.votes())
 	}
+	j.brokenPeerLinks(v, voters, stranding)
 	if fatal := j.unplannedFatalLosses(v); len(fatal) > 0 {
 		f := v.finding(NoFailOver, Warning, "")
 		f.Reason = fmt.Sprintf("%s would lose quorum with %s, although its options allow for the loss of one node.", v.target(), prose.List(fatal, "or"))

@@ -53,3 +53,21 @@ func witnessRemedy(c *control.Connection) remedy {
 	}
 	return remedy{do: "Check that the witness runs, and that it can be reached at " + c.Net.Witness + "." + ifLost}
 }
+
+// witnessOnServer warns of a witness that would be lost together with a server.
+func (j *judge) witnessOnServer() {
+	for i := range j.r.Connections {
+		c := &j.r.Connections[i]
+		if !c.Facts.IsLocalWitness && !c.Facts.HostsWitness {
+			continue
+		}
+		f, host := Finding{Kind: NoFailOver, Level: Warning, Doing: doingNothing}, j.Node
+		if c.Facts.HostsWitness {
+			host = c.Net.Name
+		}
+		f.Reason = "The witness runs on " + host + ", so that machine has two of the three votes."
+		f.Risk = "If " + host + " fails, the other server cannot go on."
+		f.Advise("Start a witness on a third machine, and give that to 'urbdadm apply " + j.r.Name + "' with --witness.")
+		j.add(f)
+	}
+}

@@ -63,6 +63,7 @@ var firstHand = map[health.Kind][]health.Kind{
 	health.SlowPeer:        {health.SlowDisk, health.IOWaits},
 	health.ResyncStalled:   {health.IOWaits, health.BadNetwork, health.BadSector},
 	health.VotesUnwritable: {health.VotesUnwritable},
+	health.NoFailOver:      {health.NotConnected},
 }
 
 // ofResource returns the findings of all nodes about a resource, each once.

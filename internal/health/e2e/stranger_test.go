@@ -76,3 +76,24 @@ func TestNextStepFitsTheCommand(t *testing.T) {
 		t.Errorf("outdate on a Primary:\n%s", text)
 	}
 }
+
+// alpha reaches all nodes, and all of them work. But beta could not use the tie-breaker's vote.
+func TestVoteOfTieBreakerWouldBeOfNoUse(t *testing.T) {
+	c := native.New(t, native.Options{Nodes: threeNodes, Diskless: []string{"gamma"}, DiskMB: 16, More: majority, LastingVotes: true})
+	a, b, g := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+	write(t, a, 0, 1)
+	b.Run("urbdadm", "disconnect", "--force", r0+":gamma")
+	says(t, a, "may-stop", 1, "beta and gamma do not reach")
+	says(t, a, "health", 1, "would lose quorum with this node")
+	b.Run("urbdadm", "adjust", r0)
+	says(t, a, "may-stop", 0)
+
+	g.Run("mount", "--bind", "-o", "ro", "/var/lib/urbd", "/var/lib/urbd")
+	for _, n := range []*native.Node{a, b} {
+		says(t, n, "may-stop", 1, "gamma could not store")
+		says(t, n, "health", 1, "cannot be stored on gamma")
+	}
+	says(t, g, "may-stop", 0)
+	g.Run("umount", "/var/lib/urbd")
+	says(t, a, "health", 0)
+}

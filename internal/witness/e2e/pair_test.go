@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"os"
 	"regexp"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/internal/witness/link"
+	"github.com/urbd/urbd/scripts/lab"
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
@@ -85,4 +87,86 @@ func TestLifeOfAPair(t *testing.T) {
 	if log := p.witness.Log(); strings.Contains(log, "crashed") || strings.Count(log, "\ntoken: ") > 0 {
 		t.Errorf("the witness has crashed, or has printed a second token:\n%s", log)
 	}
+}
+
+func awaitAdm(t *testing.T, n *native.Node, verb string, status int, words ...string) {
+	t.Helper()
+	lab.Eventually(t, time.Minute, verb+" on "+n.Name, func() error {
+		text := strings.Join(strings.Fields(n.Shell("set +e; urbdadm "+verb+" 2>&1; echo status $?.")), " ")
+		for _, w := range append(words, fmt.Sprintf("status %d.", status)) {
+			if !strings.Contains(text, w) {
+				return fmt.Errorf("%q is missing in: %s", w, text)
+			}
+		}
+		return nil
+	})
+}
+
+// Each of these troubles leaves one server connected to all, and would show only in a fail-over.
+func TestVoteThatWouldBeOfNoUse(t *testing.T) {
+	p := newPair(t, native.Options{LastingVotes: true})
+	p.Up()
+	p.awaitPromise(1)
+	promote(t, p.alpha)
+
+	t.Log("first the Secondary and then the Primary loses the witness")
+	for i, n := range []*native.Node{p.beta, p.alpha} {
+		other := p.Nodes[i]
+		n.Run("urbdsetup", "disconnect", r0, "31", "--force")
+		awaitAdm(t, other, "may-stop", 1, n.Name+" and witness do not reach each other")
+		awaitAdm(t, other, "health", 1, "would lose quorum with this node", "Run on "+n.Name+": urbdadm health")
+		n.Run("urbdadm", "adjust", r0)
+		p.awaitPromise(1)
+	}
+
+	t.Log("the witness's folder fails")
+	p.far.Run("chmod", "500", p.folder)
+	for _, n := range p.Nodes {
+		awaitAdm(t, n, "may-stop", 1, "witness could not store its vote")
+		awaitAdm(t, n, "health", 1, "cannot be stored on witness", "Make the folder of the witness writable", "journalctl -u urbd-witness")
+	}
+	p.far.Run("chmod", "700", p.folder)
+	p.awaitPromise(1)
+
+	t.Log("the witness moves to alpha")
+	p.witness.Kill()
+	p.alpha.Start("witness", "urbd", "witness", "--state", p.folder)
+	p.Adjust(p.withWitness(p.alpha.Addr, 1))
+	for _, n := range p.Nodes {
+		n.Shell("urbdsetup disconnect " + r0 + " 31 --force; urbdadm adjust " + r0)
+	}
+	for _, n := range p.Nodes {
+		awaitAdm(t, n, "health", 1, "The witness runs on alpha")
+	}
+	awaitAdm(t, p.alpha, "may-stop", 1, "the witness runs on this node")
+	awaitAdm(t, p.beta, "may-stop", 0)
+}
+
+// The keys stay as they are here, as after an apply that was interrupted, or after a change by hand.
+func TestServerThatHasLeft(t *testing.T) {
+	p := newPair(t, native.Options{})
+	p.Up()
+	p.awaitPromise(1)
+
+	t.Log("beta is still a voter when alpha has removed it and has died")
+	p.alpha.Run("urbdadm", "del-peer", r0+":beta")
+	p.alpha.Kill()
+	p.witness.Kill()
+	p.startWitness()
+	promote(t, p.beta)
+	p.onBlock(1, 0, native.Write, blockOf("answered"))
+
+	t.Log("beta forgets alpha")
+	p.beta.Shell("urbdsetup disconnect r0 0 --force; urbdsetup del-peer r0 0; urbdsetup forget-peer r0 0 --keep-record")
+	lab.Eventually(t, time.Minute, "one server", func() error {
+		if list := p.command("list"); !regexp.MustCompile(`r0 +\w{16} +1 +1\n`).MatchString(list) {
+			return errors.New(list)
+		}
+		return nil
+	})
+	p.beta.Kill()
+	p.witness.Kill()
+	p.startWitness()
+	p.alpha.Boot()
+	awaitReason(t, p.alpha, "it has been removed or replaced")
 }

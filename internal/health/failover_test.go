@@ -1,0 +1,57 @@
+package health
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/urbd/urbd/control/genl"
+)
+
+// alpha is connected to beta and to the third vote gamma, and the core says that any one of them may be lost.
+func TestVotesCountOnlyIfTheyCouldBeUsed(t *testing.T) {
+	const all, notBeta, notGamma = 0b111, 0b101, 0b011
+	for _, c := range []struct {
+		name   string
+		change func(scene)
+		fatal  string // The nodes whose loss would stop I/O, whichever server is Primary.
+		says   string
+	}{
+		{"all is well", func(scene) {}, "", "keeps it if any one peer is lost"},
+		{"the peers have 0.5", func(s scene) { s.beta.Facts, s.gamma.Facts = genl.ConnectionFacts{}, genl.ConnectionFacts{} }, "", "keeps it if"},
+		{"beta misses gamma", func(s scene) { s.beta.Facts.Reaches = notGamma }, "this node", "Run on beta: urbdadm health r0"},
+		{"gamma misses beta", func(s scene) { s.gamma.Facts.Reaches = notBeta }, "this node", "beta and gamma do not reach each other"},
+		{"gamma cannot store", func(s scene) { s.gamma.Facts.CannotStoreVote = true }, "this node, beta", "Make the folder of the witness writable"},
+		{"beta cannot store", func(s scene) { s.beta.Facts.CannotStoreVote = true }, "this node, gamma", "Make /var/lib/urbd on beta writable"},
+		{"alpha cannot store", func(s scene) { s.Facts.VotesUnwritable = "it is full" }, "beta, gamma", "it is full"},
+		{"the witness is on alpha", func(s scene) { s.gamma.Facts.IsLocalWitness = true }, "this node", "The witness runs on alpha"},
+		{"the witness is on beta", func(s scene) { s.beta.Facts.HostsWitness = true }, "beta", "The witness runs on beta"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			want := c.fatal
+			for primary := range 2 {
+				s := newScene(3)
+				s.gamma.Net.Witness, s.onGamma.Info.DiskState, s.onGamma.Conf.Bitmap = "far:7788", genl.Diskless, false
+				s.beta.Facts = genl.ConnectionFacts{TellsOfVote: true, Reaches: all}
+				s.gamma.Facts = s.beta.Facts
+				*[]*genl.Role{&s.Info.Role, &s.beta.Info.Role}[primary] = genl.RolePrimary
+				c.change(s)
+
+				if got := strings.Join(electorateOf(s.Resource, volumeOf(s.Resource, s.disk)).fatalLosses(), ", "); got != want {
+					t.Errorf("Primary %d: the fatal losses are %q, want %q", primary, got, want)
+				}
+				if harms := MayStop(s.Resource); (len(harms) > 0) != strings.Contains(want, thisNode) {
+					t.Errorf("Primary %d: may-stop has %v", primary, harms)
+				}
+				report := s.judge()
+				notes, text := strings.Join(report.Notes, " "), ""
+				for _, f := range report.Findings {
+					text += " " + f.Reason + " " + f.Next
+				}
+				isWell := want == ""
+				if (report.Level == OK) != isWell || strings.Contains(notes, "keeps it if") != isWell || !strings.Contains(notes+text, c.says) || ofServers.MatchString(text) {
+					t.Errorf("Primary %d: health is %v: %s", primary, report.Level, notes+text)
+				}
+			}
+		})
+	}
+}
