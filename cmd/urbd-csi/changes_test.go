@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -12,21 +13,22 @@ import (
 	"github.com/urbd/urbd/internal/health"
 )
 
-// A siteWitness runs on gamma.
+// A siteWitness runs beside the controller, because any node may become a server.
 type siteWitness struct {
-	n              *siteNode
+	t              testing.TB
 	state, address string
 }
 
 func (s *site) startWitness(port int) siteWitness {
-	n := s.nodes[2]
-	w := siteWitness{n, fmt.Sprint("/run/witness", port), fmt.Sprintf("%s:%d", n.Addr, port)}
-	n.Start(fmt.Sprint("witness", port), "urbd", "witness", "--state", w.state, "--listen", w.address).AwaitLog("token:")
+	w := siteWitness{s.t, filepath.Join(s.dir, fmt.Sprint("witness", port)), fmt.Sprint("10.77.0.200:", port)}
+	s.lab.StartRoot(fmt.Sprint("witness", port), "urbd", "witness", "--state", w.state, "--listen", w.address).AwaitLog("token:")
 	return w
 }
 
 func (w siteWitness) run(args ...string) string {
-	return w.n.Run(append(append([]string{"urbd", "witness"}, args...), "--state", w.state)...)
+	text, err := exec.Command("urbd", append([]string{"witness", "--state", w.state}, args...)...).Output()
+	check(w.t, err)
+	return string(text)
 }
 
 // useWitness does what an upgrade of the chart does. w may be nil.

@@ -90,6 +90,7 @@ func certify(t testing.TB, dir string, names ...string) {
 type site struct {
 	t              testing.TB
 	dir            string
+	lab            *lab.Lab
 	nodes          []*siteNode
 	api            *memoryCluster
 	running        *controller.Controller
@@ -111,7 +112,7 @@ func newSite(t testing.TB, rebuildAfter time.Duration) *site {
 	names := []string{"alpha", "beta", "gamma"}
 	c := native.New(t, native.Options{Nodes: names, Diskless: names, Down: true, DiskMB: 1, LastingVotes: true})
 	check(t, c.AddAddress("10.77.0.200"))
-	s := &site{t: t, dir: must(os.MkdirTemp("/var/lib", "csi")), api: &memoryCluster{secrets: map[int]volume.Volume{}, claims: map[string]controller.Claim{}}}
+	s := &site{t: t, lab: c.Lab, dir: must(os.MkdirTemp("/var/lib", "csi")), api: &memoryCluster{secrets: map[int]volume.Volume{}, claims: map[string]controller.Claim{}}}
 	certify(t, s.dir, link.AgentName, link.ControllerName)
 	for _, node := range c.Nodes {
 		node.Shell("mkdir /run/etc; cp -a /etc/alternatives /etc/mke2fs.conf /run/etc; mount --bind /run/etc /etc")

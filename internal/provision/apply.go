@@ -74,7 +74,7 @@ func (c *change) makePlan() (err error) {
 	if c.onlyWitness() {
 		return c.planOnlyWitness()
 	}
-	for _, step := range []func() error{c.checkPair, c.findTargets, c.findNewDisks} {
+	for _, step := range []func() error{c.checkPair, c.findTargets, c.checkWitnessApart, c.findNewDisks} {
 		if err := step(); err != nil {
 			return err
 		}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/urbd/urbd/internal/provision/confedit"
 	"github.com/urbd/urbd/internal/provision/reshape"
 	"github.com/urbd/urbd/internal/witness/link"
+	"github.com/urbd/urbd/replication/state"
 )
 
 // This file is what apply does about a witness. The stages of package reshape keep the witness that there is. A new one comes
@@ -23,6 +25,7 @@ type witnessChange struct {
 	servers   []*participant    // Those that can be reached.
 	texts     map[string]string // Their last files.
 	isForced  bool              // The servers are not connected with each other.
+	outdated  *confedit.Witness // The witness with its present keys, if it stays and the servers get new ones. Otherwise it is nil.
 }
 
 // onlyWitness reports whether the command names a witness and no nodes.
@@ -46,6 +49,47 @@ func (c *change) filedKeys() (keys []string) {
 		}
 	}
 	return keys
+}
+
+// lastingKeys returns the filed keys that these servers may keep. A server that leaves takes its key along, so the others get
+// new ones. A key tells for which servers it was made, so a run that follows an interrupted one still sees that. Keys that the
+// witness refuses are replaced too.
+func (c *change) lastingKeys(servers []confedit.Host) []string {
+	for _, p := range c.reached() {
+		k := p.witnessLink()
+		if k != nil && !isConnected(k) && k.Facts.Cause == state.CauseWitnessRefuses || !c.onlyWitness() && c.joins(p) {
+			return nil
+		}
+	}
+	wanted := c.spec.Witness
+	mayBeApart := wanted.Force && c.onlyWitness() // Then they need the vote that there is.
+	return slices.DeleteFunc(c.filedKeys(), func(text string) bool {
+		key, err := link.ParseKey(text)
+		return err != nil || !mayBeApart && !key.IsFor(wanted.Token, rosterOf(servers))
+	})
+}
+
+// checkWitnessApart refuses to put the witness on a server, or a server on the witness's machine. A resource that has such a
+// witness already may still be changed in other ways.
+func (c *change) checkWitnessApart() error {
+	address, isNew := "", c.spec.Witness != nil
+	if isNew {
+		address = c.spec.Witness.Address
+	} else if filed := c.lead.Definition.Witness; filed != nil {
+		address = filed.Address
+	}
+	servers := map[string][]netip.Addr{}
+	for _, p := range c.reached() {
+		k := p.witnessLink()
+		changes := isNew || c.joins(p) || p.State != nil && (k == nil || k.Net.Witness != address)
+		if changes && (c.onlyWitness() || c.targets[p.name].wanted != nil) {
+			servers[p.name] = p.Addresses
+		}
+	}
+	if len(servers) == 0 {
+		return nil
+	}
+	return checkApart(address, servers)
 }
 
 // endsWithWitness reports whether the resource has a witness after the command.
@@ -86,6 +130,9 @@ func (c *change) planOnlyWitness() error {
 			return fmt.Errorf("%s is not up on %s. Run 'urbdadm apply %[1]s' first, with the nodes and disks that it shall have", c.resource, p.name)
 		}
 		files[p] = confedit.File{Text: string(p.Text), Resource: c.resource}
+	}
+	if err := c.checkWitnessApart(); err != nil {
+		return err
 	}
 	if err := c.editWitness(files, servers); err != nil {
 		return err
@@ -129,7 +176,7 @@ func (c *change) keptWitness(now *confedit.Witness, hosts []confedit.Host) (*con
 			return nil, fmt.Errorf("%s needs a key for the witness. Add '--witness %s' and the token, which 'urbd witness token SITE' prints there", h.Name, now.Address)
 		default:
 			keys := slices.Collect(maps.Values(now.Keys))
-			if key = wanted.keyAmong(keys); !slices.Contains(keys, key.String()) {
+			if key = wanted.keyAmong(keys, hosts); !slices.Contains(keys, key.String()) {
 				return nil, fmt.Errorf("the token is not that of the present witness. Replace the witness first, with 'urbdadm apply %s --witness %s' and the token", c.resource, wanted.Address)
 			}
 			key = key.Sibling(wanted.Token, uint8(h.ID))
@@ -160,7 +207,13 @@ func (c *change) editWitness(files map[*participant]confedit.File, servers []con
 	wanted := c.spec.Witness
 	w := &witnessChange{old: c.lead.Definition.Witness, texts: map[string]string{}}
 	if wanted.Address != "" {
-		w.next = wanted.witnessFor(servers, wanted.keyAmong(c.filedKeys()), w.old)
+		w.next = wanted.witnessFor(servers, wanted.keyAmong(c.lastingKeys(servers), servers), w.old)
+		if w.dropsOldVote() {
+			oldKeys := slices.Collect(maps.Values(w.old.Keys))
+			if key := wanted.keyAmong(oldKeys, servers); slices.Contains(oldKeys, key.String()) {
+				w.outdated = wanted.witnessFor(servers, key, w.old)
+			}
+		}
 	}
 	for _, p := range c.all {
 		file, has := files[p]
@@ -218,6 +271,8 @@ func (c *change) showWitness() {
 		fmt.Fprintf(c.out, "The witness at %s is removed.\n", w.old.Address)
 	case w.old == nil:
 		fmt.Fprintf(c.out, "The witness at %s becomes the third vote. It gets no data.\n", w.next.Address)
+	case w.outdated != nil:
+		fmt.Fprintf(c.out, "The servers get new keys for the witness at %s, so that no former server has one.\n", w.next.Address)
 	case w.dropsOldVote():
 		fmt.Fprintf(c.out, "The witness at %s takes the place of the one at %s, whose vote counts no more.\n", w.next.Address, w.old.Address)
 	default:
@@ -276,7 +331,7 @@ func (c *change) changeWitness() error {
 		fmt.Fprintf(c.out, "The new witness is connected. Its vote counts once the nodes that have quorum have admitted it; 'urbdadm health %s' says what is missing.\n"+
 			"Repeat this command when both nodes are connected again.\n", c.resource)
 	} else if w.dropsOldVote() {
-		dismiss(w.old, c.out)
+		dismiss(link.Bar, cmp.Or(w.outdated, w.old), c.out)
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/cli/terminal"
+	"github.com/urbd/urbd/internal/witness/link"
 )
 
 // Destruction is what the command line of destroy asks for.
@@ -45,7 +46,7 @@ func Destroy(what Destruction, mode Mode, std Streams) error {
 		return fmt.Errorf("%w\n%s is not removed completely yet. Remove the cause and repeat the same command here: it goes on where it stopped", err, c.resource)
 	}
 	if !what.OnlyHere && !c.leadIsFormerNode() {
-		dismiss(c.lead.Definition.Witness, std.Out)
+		dismiss(link.Remove, c.lead.Definition.Witness, std.Out)
 	}
 	return nil
 }

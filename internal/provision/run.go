@@ -75,7 +75,7 @@ func Run(spec *Spec, mode Mode, std Streams) error {
 		return err
 	}
 	if refusal == nil {
-		refusal = spec.Witness.check()
+		refusal = p.checkWitness()
 	}
 	if refusal != nil {
 		return unchanged(refusal)

@@ -5,7 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"net"
+	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/urbd/urbd/internal/provision/confedit"
@@ -57,15 +61,65 @@ func (w *WantedWitness) check() error {
 	return nil
 }
 
-// keyAmong returns one of some keys that the token has made, or else a new one. So a repeated command keeps the keys, and with
-// them the witness's vote. Another token makes a new voter.
-func (w *WantedWitness) keyAmong(keys []string) link.Key {
+// checkApart refuses a witness at an address of one of the servers, which have these addresses by their names. A name that
+// cannot be looked up is left to check.
+func checkApart(witness string, servers map[string][]netip.Addr) error {
+	host, _, err := net.SplitHostPort(witness)
+	if err != nil {
+		return nil // There is no witness, or one that calls.
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), witnessPatience)
+	defer cancel()
+	addresses, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+	for _, addr := range addresses {
+		addr = addr.Unmap().WithZone("")
+		for _, name := range slices.Sorted(maps.Keys(servers)) {
+			if addr.IsLoopback() || addr.IsUnspecified() {
+				name = "the server that dials it"
+			} else if !slices.Contains(servers[name], addr) {
+				continue
+			}
+			return fmt.Errorf("the witness at %s would be on %s, which has the address %v. That machine would have two of the three votes, "+
+				"and the other server could never take over from it. Run 'urbd witness' on a third machine, and name that", witness, name, addr)
+		}
+	}
+	return nil
+}
+
+// checkWitness refuses a witness that a new resource could not use.
+func (p *plan) checkWitness() error {
+	if p.witness == nil {
+		return nil
+	}
+	servers := map[string][]netip.Addr{}
+	for _, m := range p.members {
+		servers[m.Name] = m.Addresses
+	}
+	if err := checkApart(p.witness.Address, servers); err != nil {
+		return err
+	}
+	return p.spec.Witness.check()
+}
+
+// keyAmong returns one of some keys that the token has made, or else a new one for these servers. So a repeated command keeps
+// the keys, and with them the witness's vote. Another token makes a new voter.
+func (w *WantedWitness) keyAmong(keys []string, servers []confedit.Host) link.Key {
 	for _, text := range keys {
 		if key, err := link.ParseKey(text); err == nil && key.IsOf(w.Token) {
 			return key
 		}
 	}
-	return w.Token.NewKeys(0)[0]
+	return w.Token.KeyFor(rosterOf(servers))
+}
+
+// rosterOf returns a text that changes when a server is replaced.
+func rosterOf(servers []confedit.Host) string {
+	var lines []string
+	for _, h := range servers {
+		lines = append(lines, fmt.Sprintf("%d %q", h.ID, strings.ToLower(h.Name)))
+	}
+	slices.Sort(lines)
+	return strings.Join(lines, "\n")
 }
 
 // witnessFor returns the witness of some servers, whose keys are siblings of key. like is the present witness, or nil.
@@ -87,20 +141,24 @@ func (w *WantedWitness) witnessFor(servers []confedit.Host, key link.Key, like *
 }
 
 // dismiss has a former witness forget the resource. It is no error if that fails, because the witness may be lost. w may be nil.
-func dismiss(w *confedit.Witness, out io.Writer) {
+// remove is link.Remove or link.Bar.
+func dismiss(remove func(context.Context, string, link.Key) error, w *confedit.Witness, out io.Writer) {
 	if w == nil || w.Address == link.Calls {
 		return
 	}
-	for _, text := range w.Keys { // Any key will do.
+	var err error
+	for _, text := range w.Keys { // The key of any server that the witness still counts will do.
 		ctx, cancel := context.WithTimeout(context.Background(), farewellLimit)
-		key, err := link.ParseKey(text)
-		if err == nil {
-			err = link.Remove(ctx, w.Address, key)
+		var key link.Key
+		if key, err = link.ParseKey(text); err == nil {
+			err = remove(ctx, w.Address, key)
 		}
-		if cancel(); err != nil {
-			fmt.Fprintf(out, "The former witness at %s was not told to forget its vote, which does no harm.\n", w.Address)
+		if cancel(); !errors.Is(err, link.ErrNoMember) {
+			break
 		}
-		return
+	}
+	if err != nil {
+		fmt.Fprintf(out, "The witness at %s was not told to forget its former vote, which does no harm.\n", w.Address)
 	}
 }
 
@@ -115,5 +173,5 @@ func (p *plan) planWitness() {
 		}
 	}
 	w := p.spec.Witness
-	p.witness = w.witnessFor(servers, w.keyAmong(keys), nil)
+	p.witness = w.witnessFor(servers, w.keyAmong(keys, servers), nil)
 }

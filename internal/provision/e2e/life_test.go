@@ -38,8 +38,8 @@ var features = []feature{
 		l.says(l.alpha, "urbdadm split-brain-image /var/lib/urbd/split-brain/NAME-0-*.blocks /mnt/NAME.img", "of NAME as alpha had it")
 	}},
 	{name: "witness and votes", on: func(l *life) {
-		_, l.token = startWitness(l.delta.Node, "witness")
-		l.sh(l.alpha, "urbdadm apply NAME --yes --witness delta --token "+l.token)
+		_, l.token = startWitness(l.far, "witness")
+		l.sh(l.alpha, "urbdadm apply NAME --yes --witness far --token "+l.token)
 		l.await(l.alpha, "urbdadm may-stop")
 	}, after: func(l *life) { l.await(l.beta, "urbdadm may-stop") }},
 	{name: "scrub", on: func(l *life) {
@@ -89,7 +89,8 @@ func marked(seed byte, size int) []byte {
 type life struct {
 	t                  *testing.T
 	name               string
-	alpha, beta, delta *servicelab.Machine // delta has the witness and the backups, and later takes beta's place.
+	alpha, beta, delta *servicelab.Machine // delta has the backups, and later takes beta's place.
+	far                *lab.Node           // It has the witness.
 	servers            servicelab.Machines
 	token, saved       string
 }
@@ -242,12 +243,13 @@ func (l *life) expectOnlyRows() {
 
 func TestEveryFeatureThroughAWholeLife(t *testing.T) {
 	native.NeedCell(t)
-	all := servicelab.Install(t, lab.New(t, lab.Options{Nodes: []string{"alpha", "beta", "delta"}, DiskMB: 16}), "../../..")
+	machines := lab.New(t, lab.Options{Nodes: []string{"alpha", "beta", "delta", "far"}, DiskMB: 16})
+	all := servicelab.Install(t, machines, "../../..")[:3]
 	all.Each(func(m *servicelab.Machine) {
 		m.PutUnit("app.service", "[Service]\nExecStart=/bin/sleep infinity\n")
 		m.Boot()
 	})
-	l := &life{t: t, name: "demo", alpha: all[0], beta: all[1], delta: all[2], servers: all[:2]}
+	l := &life{t: t, name: "demo", alpha: all[0], beta: all[1], delta: all[2], far: machines.Node("far"), servers: all[:2]}
 	l.sh(l.alpha, "urbdadm init NAME alpha:/dev/sdb beta:/dev/sdb --yes; urbdadm wait-sync NAME")
 	l.write(l.alpha, marked(1, 8*mib))
 	l.each("switched on", slices.All(features), func(f feature) func(*life) { return f.on })
@@ -280,7 +282,7 @@ func TestEveryFeatureThroughAWholeLife(t *testing.T) {
 	t.Log("beta is lost, and delta takes its place. When beta is back, it has to be wiped by itself.")
 	l.beta.CutPower()
 	l.await(l.alpha, "! urbdadm cstate NAME:beta | grep Connected")
-	l.sh(l.alpha, "urbdadm apply NAME --yes alpha:/dev/sdb delta:/dev/sdb --witness delta --token "+l.token)
+	l.sh(l.alpha, "urbdadm apply NAME --yes alpha:/dev/sdb delta:/dev/sdb --witness far --token "+l.token)
 	l.servers = servicelab.Machines{l.alpha, l.delta}
 	l.delta.AwaitPhase(l.name, servicefile.Standby)
 	l.expectOnlyRows()
