@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"reflect"
 	"time"
 
@@ -98,6 +99,9 @@ func install(ctx context.Context, s *notifyfile.Settings) error {
 		if err := notifyfile.Write(notifyfile.Path(), s); err != nil {
 			return err
 		}
+	}
+	if err := atomicfile.MakeDir(filepath.Dir(bookPath())); err != nil {
+		return err
 	}
 	if err := systemd.Enable(ctx, notifyfile.Unit); err != nil {
 		return err

@@ -9,7 +9,6 @@ import (
 
 	"github.com/urbd/urbd/internal/notify/notifyfile"
 	"github.com/urbd/urbd/internal/notify/teller"
-	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/internal/remote"
 )
@@ -39,7 +38,7 @@ func (j *Job) reach(host string) error {
 		return err
 	}
 	n := &node{Session: s}
-	if err = n.ask(request{Do: stepLook}); err == nil {
+	if err = n.ask(request{Do: stepLook}); err == nil && s.Level >= release.Level06 {
 		j.nodes = append(j.nodes, n)
 		return nil
 	}
@@ -53,18 +52,6 @@ func (j *Job) close() {
 	for _, n := range j.nodes {
 		_ = n.Close() // Each step has had its answer.
 	}
-}
-
-// describe has no part of the URL.
-func describe(s *notifyfile.Settings) string {
-	var names []string
-	for _, w := range teller.Ways(s) {
-		names = append(names, w.Name)
-	}
-	if len(names) == 0 {
-		return "no messages"
-	}
-	return "messages " + prose.List(names, "and")
 }
 
 // Set replaces the settings of all nodes. It changes none unless all could send.
@@ -97,16 +84,16 @@ func (j *Job) Remove() error {
 func (j *Job) change(q request) error {
 	for _, n := range j.nodes {
 		if j.DryRun {
-			fmt.Fprintf(j.Out, "%s would send %s.\n", n.Host, describe(q.Settings))
+			fmt.Fprintf(j.Out, "%s would send %s.\n", n.Host, teller.Describe(q.Settings))
 			continue
 		}
 		before := n.Settings
 		if err := n.ask(q); err != nil {
 			return fmt.Errorf("%w. Repeat the command when that is mended", err)
 		}
-		fmt.Fprintf(j.Out, "%s sends %s.\n", n.Host, describe(q.Settings))
-		if before != nil && describe(before) != describe(q.Settings) {
-			fmt.Fprintf(j.Out, "  So far it has sent %s.\n", describe(before))
+		fmt.Fprintf(j.Out, "%s sends %s.\n", n.Host, teller.Describe(q.Settings))
+		if before != nil && teller.Describe(before) != teller.Describe(q.Settings) {
+			fmt.Fprintf(j.Out, "  So far it has sent %s.\n", teller.Describe(before))
 		}
 	}
 	return nil
@@ -134,7 +121,7 @@ func (j *Job) onEach(do func(*node) bool) (isWell bool) {
 // Show prints what each node sends.
 func (j *Job) Show() error {
 	isWell := j.onEach(func(n *node) bool {
-		fmt.Fprintf(j.Out, "%s sends %s.\n", n.Host, describe(n.Settings))
+		fmt.Fprintf(j.Out, "%s sends %s.\n", n.Host, teller.Describe(n.Settings))
 		return len(n.Problems) == 0
 	})
 	switch {
@@ -156,7 +143,7 @@ func (j *Job) Test() error {
 			return false
 		}
 		if j.DryRun {
-			fmt.Fprintf(j.Out, "%s would test its %s.\n", n.Host, describe(n.Settings))
+			fmt.Fprintf(j.Out, "%s would test its %s.\n", n.Host, teller.Describe(n.Settings))
 			return true
 		}
 		if err := n.ask(request{Do: stepTest}); err != nil {
@@ -198,7 +185,7 @@ func (j *Job) Spread(staying []string) (err error) {
 		}
 		failure := n.ask(request{Do: stepInstall, Settings: s})
 		if failure == nil {
-			fmt.Fprintf(j.Out, "%s has got the settings for %s.\n", n.Host, describe(s))
+			fmt.Fprintf(j.Out, "%s has got the settings for %s.\n", n.Host, teller.Describe(s))
 			failure = n.ask(request{Do: stepCheck, Settings: s})
 		}
 		err = errors.Join(err, failure)

@@ -29,6 +29,7 @@ var advisedElsewhere = map[string][]string{
 		"not defined in your config", "is not mentioned with an 'on' keyword", "Not a valid connection"},
 	"the next step is a part of the text that is put in": {"a.stderr, complaint", "It is not known whether this node may be stopped",
 		"%s: %s. Nothing was changed.", "To keep them, %s", "^%s: %s$"},
+	"the file's stored.Kind has the next step":          {"it is damaged, was edited"},
 	"doctor prints a remedy":                            {"does not answer within"},
 	"the repair says what to run on the other node":     {"is not passed to a shell", "^%s$"},
 	"Repair.Run says how to go on":                      {"the connection to %s"},

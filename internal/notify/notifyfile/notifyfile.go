@@ -116,13 +116,14 @@ func (s *Settings) Check() error {
 // Read returns nil if there is no file.
 func Read(path string) (*Settings, error) {
 	s := &Settings{}
-	if err := settingsFile.Read(path, s); errors.Is(err, fs.ErrNotExist) {
+	text, err := settingsFile.ReadBytes(path)
+	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	} else if err != nil {
 		return nil, err
 	}
-	if err := s.Check(); err != nil {
-		return nil, settingsFile.Refuse(path, err)
+	if settingsFile.Decode(path, text, s) != nil || s.Check() != nil { // Their errors may quote the URL, if it stands in a wrong place.
+		return nil, settingsFile.Refuse(path, errors.New("it is damaged, was edited, or is of a later release"))
 	}
 	return s, nil
 }

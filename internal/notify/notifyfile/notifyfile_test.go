@@ -37,3 +37,15 @@ func TestOnlyTheOwnerReadsTheSettings(t *testing.T) {
 		t.Errorf("%+v with the mode %v: %v", again, info.Mode(), err)
 	}
 }
+
+func TestADamagedFileIsNotQuoted(t *testing.T) {
+	path := t.TempDir() + "/notify.json"
+	for _, text := range []string{`{"https://host/TOKEN": ""}`, `{"program": "https://host/TOKEN"}`, `https://host/TOKEN`} {
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := Read(path); err == nil || strings.Contains(err.Error(), "TOKEN") {
+			t.Errorf("%s: %v", text, err)
+		}
+	}
+}

@@ -173,8 +173,11 @@ func (t *Teller) store() {
 	done := make(chan error, 1)
 	t.saving, t.saved = done, text
 	go func() {
-		_ = os.Mkdir(filepath.Dir(t.Path), 0o755) // The write would make it private, and reports what is wrong with it.
-		done <- BookFile.WriteBytes(t.Path, text)
+		_, err := os.Stat(filepath.Dir(t.Path)) // A folder that has vanished is not ours to make.
+		if err == nil {
+			err = BookFile.WriteBytes(t.Path, text)
+		}
+		done <- err
 	}()
 	t.awaitSave(2 * time.Second)
 }

@@ -20,6 +20,7 @@ import (
 
 	"github.com/urbd/urbd/internal/jsonform"
 	"github.com/urbd/urbd/internal/notify/notifyfile"
+	"github.com/urbd/urbd/internal/prose"
 )
 
 // SendPatience is how long one message may take.
@@ -54,6 +55,18 @@ func Ways(s *notifyfile.Settings) (ways []Way) {
 			func(ctx context.Context, m Message) error { return runProgram(ctx, s.Program, m) })
 	}
 	return ways
+}
+
+// Describe says what is sent by some settings, without any part of the URL. s may be nil.
+func Describe(s *notifyfile.Settings) string {
+	var names []string
+	for _, w := range Ways(s) {
+		names = append(names, w.Name)
+	}
+	if len(names) == 0 {
+		return "no messages"
+	}
+	return "messages " + prose.List(names, "and")
 }
 
 // Check returns what is known to be wrong with the way. It sends nothing.
