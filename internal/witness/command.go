@@ -27,6 +27,7 @@ const usage = `Usage: urbd witness [options]
        urbd witness revoke SITE [--state DIR]
        urbd witness call SITE [HOST:PORT ...] [--state DIR]
        urbd witness list [--state DIR]
+       urbd witness notify [test|off] [options]
 
 A witness is the third vote for pairs of servers. It needs one port and one
 folder, and never sees their data. At its first start it prints the token of
@@ -37,6 +38,7 @@ These commands work whether the witness runs or not:
   revoke   removes a site with its token and its votes
   call     has the witness dial these servers of a site, which cannot dial it
   list     shows the sites and their resources
+  notify   has the witness tell when a site goes dark or its folder fails
 
 Never restore the folder from a backup. Replace a witness that has lost it.
 
@@ -64,6 +66,7 @@ type Command struct {
 	folder                      Folder
 	listen, logFormat, logLevel string
 	siteLimit                   int
+	notifyOptions               notifyOptions
 	isFolderNamed               bool
 }
 
@@ -72,6 +75,9 @@ func (c *Command) Run(ctx context.Context, args []string) error {
 	words, err := c.parse(args)
 	if err != nil {
 		return err
+	}
+	if c.notifyOptions.areGiven() && (len(words) == 0 || words[0] != "notify") {
+		return errors.New("--mail, --url-file and --program belong to 'urbd witness notify'. Nothing was done")
 	}
 	if len(words) == 0 {
 		return c.serve(ctx)
@@ -90,6 +96,11 @@ func (c *Command) runVerb(words []string) error {
 		run = func() error { return c.folder.SetCalls(words[1], words[2:]) }
 	case verb == "list" && n == 1:
 		run = c.list
+	case verb == "notify":
+		var err error
+		if run, err = c.notify(words[1:]); err != nil {
+			return err
+		}
 	case verb == "token" || verb == "revoke" || verb == "call":
 		return fmt.Errorf("'urbd witness %s' takes the name of one site, such as %s. Nothing was done", verb, firstSite)
 	default:
@@ -116,6 +127,7 @@ func (c *Command) parse(args []string) (words []string, err error) {
 	f.IntVar(&c.siteLimit, "site-limit", DefaultSiteLimit, "A site may have this `number` of volumes.")
 	f.StringVar(&c.logFormat, "log-format", "console", "Write the log as json, or as console for people to read.")
 	f.StringVar(&c.logLevel, "log-level", "info", "Log from this level on: debug, info, warn or error.")
+	c.notifyOptions.addTo(f)
 	for err = f.Parse(args); err == nil && f.NArg() > 0; err = f.Parse(f.Args()[1:]) {
 		words = append(words, f.Arg(0))
 	}

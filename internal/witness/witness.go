@@ -30,6 +30,8 @@ type Config struct {
 	Folder    Folder
 	SiteLimit int // Zero stands for DefaultSiteLimit.
 	Log       zerolog.Logger
+
+	MessagePeriod time.Duration // The time between two looks for messages. Zero stands for the default.
 }
 
 // A Witness serves the sites of one folder.
@@ -92,6 +94,7 @@ func (w *Witness) Close() {
 func (w *Witness) Serve(ctx context.Context, ln net.Listener) {
 	context.AfterFunc(ctx, func() { _ = ln.Close() })
 	w.tasks.Go(w.watch)
+	w.tasks.Go(w.sendMessages)
 	w.tasks.Go(w.watchFolder)
 	for ctx.Err() == nil {
 		c, err := ln.Accept()

@@ -121,7 +121,7 @@ var rules = []rule{
 	{dir: "internal/view/verbs", allow: toolParts},
 	{dir: "internal/view/viewer", allow: toolParts},
 	{dir: "internal/view/views", allow: []string{"internal/view/...", "replication/checksum", "replication/engine/...", "replication/unit", unix, zerolog}},
-	{dir: "internal/witness", allow: []string{"internal/health/machine", "internal/ondisk/votes", "internal/witness/link", "replication", "replication/state", "replication/uuid", "transport/wire", unix, zerolog}},
+	{dir: "internal/witness", allow: []string{"internal/notify/news", "internal/notify/notifyfile", "internal/notify/teller", "internal/health/machine", "internal/ondisk/votes", "internal/witness/link", "replication", "replication/state", "replication/uuid", "transport/wire", unix, zerolog}},
 	{dir: "internal/witness/link", allow: []string{"transport/ktls", "transport/route", "transport/tcpstate", "transport/wire", unix}},
 
 	// The daemon, which wires all this together.

@@ -1,0 +1,183 @@
+package witness
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"sync/atomic"
+
+	"github.com/urbd/urbd/internal/atomicfile"
+	"github.com/urbd/urbd/internal/notify/news"
+	"github.com/urbd/urbd/internal/notify/notifyfile"
+	"github.com/urbd/urbd/internal/notify/teller"
+	"github.com/urbd/urbd/internal/pause"
+)
+
+// This file is "urbd witness notify". The witness tells what no server can: that a whole site is dark, and that its own
+// folder fails.
+
+func (f Folder) settingsPath() string { return filepath.Join(string(f), "notify.json") }
+func (f Folder) bookPath() string     { return filepath.Join(string(f), "notify-book.json") }
+
+func machineName() string {
+	name, _ := os.Hostname() // Linux always has one.
+	return name
+}
+
+// notifyOptions are the values of the options that name ways to send.
+type notifyOptions struct{ mail, urlFiles, programs []string }
+
+func (o *notifyOptions) addTo(f *flag.FlagSet) {
+	add := func(values *[]string, name, help string) {
+		f.Func(name, help, func(value string) error { *values = append(*values, value); return nil })
+	}
+	add(&o.mail, "mail", "With notify, send mail to this `address` through sendmail. It may be repeated.")
+	add(&o.urlFiles, "url-file", "With notify, post JSON to the URL in this `file`, or with - to the one on standard input.")
+	add(&o.programs, "program", "With notify, run the program with this whole `path`, with JSON on its standard input.")
+}
+
+func (o *notifyOptions) areGiven() bool { return len(o.mail)+len(o.urlFiles)+len(o.programs) > 0 }
+
+// notify returns what the command does with the words after "notify". The file of the URL is read now, by the user who has
+// typed the command, and the rest is done as the owner of the folder.
+func (c *Command) notify(words []string) (run func() error, _ error) {
+	switch o := &c.notifyOptions; {
+	case o.areGiven() && len(words) == 0:
+		s, err := notifyfile.FromOptions(o.mail, o.urlFiles, o.programs, os.Stdin)
+		return func() error { return c.setMessages(s) }, err
+	case o.areGiven():
+	case len(words) == 0:
+		return c.showMessages, nil
+	case slices.Equal(words, []string{"test"}):
+		return c.testMessages, nil
+	case slices.Equal(words, []string{"off"}):
+		return func() error { return cmp.Or(atomicfile.Remove(c.folder.settingsPath()), c.showMessages()) }, nil
+	}
+	return nil, errors.New("'urbd witness notify' takes test, or off, or its options. Nothing was done")
+}
+
+func (c *Command) setMessages(s *notifyfile.Settings) error {
+	for _, w := range teller.Ways(s) {
+		if err := w.Check(); err != nil {
+			return fmt.Errorf("messages %s cannot be sent: %w. Nothing was done", w.Name, err)
+		}
+	}
+	if err := notifyfile.Write(c.folder.settingsPath(), s); err != nil {
+		return err
+	}
+	fmt.Fprintln(c.Err, "A witness that runs sends a test within a minute, if these settings are new to it. If none arrives, read its log.")
+	return c.showMessages()
+}
+
+func (c *Command) showMessages() error {
+	s, err := notifyfile.Read(c.folder.settingsPath())
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(c.Out, "The witness sends %s.\n", teller.Describe(s))
+	t := &teller.Teller{}
+	t.Load(c.folder.bookPath())
+	for _, failure := range t.Failures(teller.Ways(s)) {
+		err = errors.Join(err, errors.New(failure))
+	}
+	return err
+}
+
+func (c *Command) testMessages() error {
+	s, err := notifyfile.Read(c.folder.settingsPath())
+	if s == nil {
+		return cmp.Or(err, errors.New("the witness sends no messages. Run 'urbd witness notify' with --mail, --url-file or --program"))
+	}
+	for _, w := range teller.Ways(s) {
+		if failure := w.Send(context.Background(), teller.Test(machineName())); failure != nil {
+			err = errors.Join(err, fmt.Errorf("a test could not be sent %s: %s", w.Name, teller.Explain(failure)))
+		} else {
+			fmt.Fprintf(c.Out, "A test was sent %s.\n", w.Name)
+		}
+	}
+	return err
+}
+
+// An audience is what the messages need of the folder.
+type audience struct {
+	settings *notifyfile.Settings
+	sites    []siteEntry
+}
+
+// readAudience keeps the last audience while the folder fails, because that is what has to be told.
+func (w *Witness) readAudience(into *atomic.Pointer[audience]) {
+	s, err := notifyfile.Read(w.Folder.settingsPath())
+	if err != nil {
+		w.strayLog.Error().Err(err).Msg("the settings of the messages cannot be read")
+	} else if _, err := os.Stat(w.Folder.sitesPath()); s == nil && err == nil {
+		into.Store(&audience{})
+	} else if sites, err := w.Folder.sites(); s != nil && err == nil {
+		into.Store(&audience{s, sites})
+	}
+}
+
+// sendMessages runs for as long as the witness lives. Another goroutine reads the folder, which may hang.
+func (w *Witness) sendMessages() {
+	t := &teller.Teller{Node: machineName(), Period: cmp.Or(w.MessagePeriod, teller.DefaultPeriod), Path: w.Folder.bookPath(), Log: w.Log}
+	t.Load(t.Path)
+	var latest atomic.Pointer[audience]
+	latest.Store(&audience{})
+	w.readAudience(&latest)
+	before := latest.Load().settings
+	w.tasks.Go(func() {
+		for pause.For(w.life, t.Period) == nil {
+			w.readAudience(&latest)
+		}
+	})
+	for pause.For(w.life, t.Period) == nil { // The first pause lets the servers connect.
+		a := latest.Load()
+		ways := teller.Ways(a.settings)
+		if a.settings != nil || before != nil {
+			t.Round(w.life, ways, w.look(a.sites))
+		}
+		if !reflect.DeepEqual(a.settings, before) {
+			w.sendTest(ways)
+		}
+		before = a.settings
+	}
+}
+
+// sendTest shows whether the ways work from within the witness's unit, which allows less than an administrator's shell.
+func (w *Witness) sendTest(ways []teller.Way) {
+	for _, way := range ways {
+		if err := way.Send(w.life, teller.Test(machineName())); err != nil {
+			w.Log.Error().Str("error", teller.Explain(err)).Msg("a test could not be sent " + way.Name)
+		}
+	}
+}
+
+// look takes no lock that is held while the disk is used.
+func (w *Witness) look(sites []siteEntry) (look news.Look) {
+	if why := w.FolderTrouble(); why != "" {
+		look.Hides = func(news.Story) bool { return true } // A folder that is lost takes its sites along.
+		look.Sights = append(look.Sights, news.Sight{Topic: "witness-folder", Level: news.Warning, Story: news.Story{Kind: "witness-folder",
+			Reason: "The folder of the witness cannot take a vote: " + why + ".", Risk: "No pair can fail over by this witness.",
+			Next: "Make the folder writable, with room to spare. If its files are lost, make new tokens, and give them to 'urbdadm apply --witness'."}})
+	}
+	for _, e := range sites {
+		if s := w.site(e.token.Site()); s != nil && s.isDark() {
+			look.Sights = append(look.Sights, news.Sight{Topic: "site-dark " + e.Name, Level: news.Critical, Story: news.Story{Kind: "site-dark", About: e.Name,
+				Reason: "No server of the site " + e.Name + " is connected to the witness.",
+				Risk:   "The site may have lost its power or its uplink, and then cannot tell you so itself.",
+				Next:   "Check the site, and the network of the witness. If the site is gone for good, run: urbd witness revoke " + e.Name}})
+		}
+	}
+	return look
+}
+
+// isDark reports whether the site has resources, and none of them has a link.
+func (s *site) isDark() bool {
+	resources := s.allResources()
+	return len(resources) > 0 && !slices.ContainsFunc(resources, func(r *resource) bool { return len(r.outlook.Load().linked) > 0 })
+}
