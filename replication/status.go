@@ -374,6 +374,9 @@ type VolumeFacts struct {
 	VoteUnstored bool // This node is a voter, and does not count because it fails to store its vote.
 	VoteLost     bool // This node is a voter, and does not count because it has lost its vote.
 
+	// AbsentDisksAreExcused says that each other disk is connected, has left as Outdated, or was declared gone by force.
+	AbsentDisksAreExcused bool
+
 	// ConfirmedAt is when this Primary asked for its last lease, or 0. No other node is promoted within 0.9 seconds of it.
 	ConfirmedAt int64
 
@@ -430,6 +433,7 @@ func (c *Core) Facts(now int64) []VolumeFacts {
 			f.Votes = d.countVotes()
 		}
 		f.MayBeBehind = f.Replaced || d.mayBeBehind()
+		f.AbsentDisksAreExcused = d.absentDisksAreExcused()
 		for _, p := range d.peerDevices() {
 			if p != nil {
 				f.Peers = append(f.Peers, p.facts(now))
@@ -448,6 +452,11 @@ func (c *Core) Voters() (set uint32) {
 		}
 	}
 	return set
+}
+
+func (d *Device) absentDisksAreExcused() bool {
+	mayGoOn := func(p *PeerDevice) bool { return p != nil && !p.client() && !p.established() && !p.excused }
+	return !slices.ContainsFunc(d.peerDevices(), mayGoOn) && !slices.ContainsFunc(d.unconfigured(), func(node int) bool { return !d.store.Excuses(node) })
 }
 
 // mayBeBehind goes by what would keep us from being promoted. With "quorum off" nothing would, and every absent disk counts

@@ -118,6 +118,9 @@ type DeviceFacts struct {
 	Confirmed      bool   `nla:"24,confirmed"`
 	ConfirmedMsAgo uint64 `nla:"25,confirmed_ms_ago"`
 
+	// AbsentDisksAreExcused says that each other disk is connected, has left as Outdated, or was declared gone by force.
+	AbsentDisksAreExcused bool `nla:"26,absent_disks_are_excused"`
+
 	// HasSums says that the disk keeps checksums. SumsKnown is how much data has one, and SumsUnlearnt how much has none
 	// or only a hint. Both are too low unless SumsAreCounted.
 	HasSums        bool   `nla:"48,has_sums"`

@@ -139,6 +139,7 @@ func addVolumeFacts(r *control.Resource, v *engine.ExaminedVolume) {
 		OthersSurviveLoss: v.Votes.OthersSurviveLoss, OthersSurviveDown: v.Votes.OthersSurviveDown, Replaced: v.Replaced,
 		FormerPeers: v.Former.Nodes, FormerPeersDispensable: v.Former.Dispensable, WritesLost: v.WritesLost,
 		VoteUnstored: v.VoteUnstored, VoteLost: v.VoteLost, SlowRequests: uint32(v.SlowDisk.Times), SlowRequestMs: milliseconds(v.SlowDisk.Took)}
+	d.Facts.AbsentDisksAreExcused = v.AbsentDisksAreExcused
 	if v.ConfirmedAt != 0 {
 		d.Facts.Confirmed, d.Facts.ConfirmedMsAgo = true, milliseconds(v.ConfirmedAgo)+1
 	}

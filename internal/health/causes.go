@@ -91,6 +91,9 @@ func (f *Finding) absorb(consequences []Finding) {
 		if c.effect != "" && !saysEnough && !slices.Contains(effects, c.effect) {
 			effects = append(effects, c.effect)
 		}
+		if c.lastResort != "" {
+			f.Next = strings.TrimSuffix(f.Next, ".") + ". " + c.lastResort
+		}
 		if c.Level > f.Level {
 			f.Level, f.Risk = c.Level, c.Risk
 		}

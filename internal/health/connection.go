@@ -21,7 +21,7 @@ func (j *judge) connections() {
 		switch {
 		case c.Info.State == genl.Connected:
 			j.paths(c)
-		case inSplitBrain(j.r, c):
+		case InSplitBrain(j.r, c):
 			j.splitBrain(c)
 		case WroteBesidePrimary(j.r, c):
 			j.twoWriters(c)
@@ -92,9 +92,9 @@ func (j *judge) paths(c *control.Connection) {
 	}
 }
 
-// inSplitBrain reports whether a split brain with the peer was found, and this node has not given
+// InSplitBrain reports whether a split brain with the peer was found, and this node has not given
 // up its data since.
-func inSplitBrain(r *control.Resource, c *control.Connection) bool {
+func InSplitBrain(r *control.Resource, c *control.Connection) bool {
 	found := c.Facts.SplitBrainSince != 0 || c.Facts.Cause == state.CauseSplitBrain
 	hasData := slices.ContainsFunc(r.Devices, func(d control.Device) bool { return d.Info.DiskState != genl.Inconsistent })
 	return c.Info.State != genl.Connected && found && hasData

@@ -95,6 +95,8 @@ type Finding struct {
 
 	causes []cause // What would explain this finding, with the likeliest first.
 	effect string  // What the finding that explains this one has to add to its risk.
+	// lastResort is what the finding that explains this one has to add to its advice.
+	lastResort string
 }
 
 // A Command is a program with its arguments, and the node to run it on.

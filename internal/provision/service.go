@@ -20,10 +20,12 @@ func errServiceNeedsThree(resource string) error {
 
 func (c *change) checkService() error {
 	staysWithIt := func(p *participant) bool { return p.HasService && c.targets[p.name].wanted != nil }
+	// A single node may get a second one first. Only a service that can fail over must not lose that unnoticed.
+	couldFailOver := len(c.lead.Definition.Hosts) > 2 || c.lead.Definition.Witness != nil
 	switch {
 	case !c.hasService():
 		return nil
-	case len(c.stages[len(c.stages)-1].Layout) < 3 && !c.endsWithWitness():
+	case len(c.stages[len(c.stages)-1].Layout) == 2 && !c.endsWithWitness() && couldFailOver:
 		return errServiceNeedsThree(c.resource)
 	case !slices.ContainsFunc(c.all, staysWithIt):
 		return fmt.Errorf("no node that has the service of %s would stay. Add the new nodes first, and remove the old ones with a second command", c.resource)

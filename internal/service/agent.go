@@ -56,6 +56,7 @@ type state struct {
 	IsPrimary    bool
 	IsClient     bool // It is meant to have no disks.
 	HasGoodDisks bool
+	Peers        int      // How many are configured. An agent of 0.5 does not tell.
 	Connected    []string // The names of its connected peers.
 
 	Refusals, Plan []string            // for stepCheck
@@ -116,6 +117,7 @@ func (s *state) look(name string) {
 		return
 	}
 	s.IsPrimary, s.HasGoodDisks = r.Info.Role == genl.RolePrimary, promoter.HasGoodDisks(r)
+	s.Peers = len(r.Connections)
 	s.IsClient = !promoter.IsCandidate(r, &servicefile.Service{})
 	for i := range r.Connections {
 		if c := &r.Connections[i]; c.Info.State == genl.Connected {

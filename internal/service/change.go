@@ -19,6 +19,10 @@ func (j *Job) Set(want *servicefile.Service) error {
 	if err := j.reachAll(); err != nil {
 		return err
 	}
+	if j.isPair() && j.service() == nil {
+		return remote.Unchanged(fmt.Errorf("%s cannot have a service, because it has two nodes. They cannot tell a dead peer from a cut cable, so the service could not move by itself. "+
+			"Add a tie-breaker, which needs no disk, or a witness with 'urbdadm apply --witness'", j.Resource))
+	}
 	if err := check(j.nodes, want); err != nil {
 		return remote.Unchanged(err)
 	}
@@ -98,7 +102,11 @@ func (j *Job) showPlan(want *servicefile.Service, restarts bool) {
 	case holder != nil:
 		fmt.Fprintf(j.Out, "The service starts on %s, which is Primary.\n", holder.name)
 	}
-	fmt.Fprintln(j.Out, "When its node fails, another one takes it over.")
+	if j.isPair() || len(j.nodes) == 1 && j.nodes[0].Peers == 0 {
+		fmt.Fprintln(j.Out, "No other node takes it over by itself before there are three. 'urbdadm apply' adds nodes, or a witness.")
+	} else {
+		fmt.Fprintln(j.Out, "When its node fails, another one takes it over.")
+	}
 }
 
 // start installs a service on all nodes, and waits until it runs. With favoursFirst the other nodes get it only when the

@@ -104,6 +104,8 @@ func (j *Job) find(fits func(*node) bool) *node {
 	return nil
 }
 
+func (j *Job) isPair() bool { return j.find(func(n *node) bool { return n.Peers == 1 }) != nil }
+
 // holder returns the node that has the service, or else the Primary, or nil.
 func (j *Job) holder() *node {
 	return cmp.Or(j.find(func(n *node) bool { return n.IsHere }), j.find(func(n *node) bool { return n.IsPrimary }))

@@ -101,7 +101,7 @@ func TestRefusalsAndTheBareRole(t *testing.T) {
 	alpha.Sh("urbdadm net-options db --allow-two-primaries=yes --yes")
 	refused(t, alpha, "urbdadm service db --unit app", "allows two Primaries")
 	alpha.Sh("urbdadm del-peer db:gamma")
-	refused(t, alpha, "urbdadm service db --unit app", "fewer than three nodes")
+	refused(t, alpha, "urbdadm service db --unit app", "it has two nodes")
 	all.Each(func(m *servicelab.Machine) { m.Sh("test ! -e " + servicefile.Path(db)) })
 }
 

@@ -15,5 +15,5 @@
 //
 // An address lives on the Primary's lease. The promoter has an idle Primary ask for the lease of a read, and gives the
 // address a lifetime in the kernel that ends before a successor takes it. Promoters agree on nothing with each other,
-// because the record decides who wins. They only tell whether they are ready, and the history (standing.go).
+// because the record decides who wins, and exclusive.go where there is none. They only tell whether they are ready, and the history (standing.go).
 package promoter

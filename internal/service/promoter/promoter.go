@@ -194,6 +194,8 @@ func (p *promoter) obstacle(r *control.Resource, err error) string {
 		return Unfit(r)
 	case p.machine.Phase == rules.Standby && IsCandidate(r, p.service) && !HasUnitFiles(p.resource, p.service):
 		return fmt.Sprintf("systemd's files for the service are missing or were changed. Run 'urbdadm service %s resume' to write them", p.resource)
+	case IsCandidate(r, p.service):
+		return mayRunElsewhere(r)
 	}
 	return ""
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/netlink"
-	"github.com/urbd/urbd/internal/health"
 	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/internal/service/promoter/rules"
 	"github.com/urbd/urbd/internal/service/servicefile"
@@ -66,33 +65,14 @@ func Look(name string) (*control.Resource, error) {
 	return r, err
 }
 
-// Unfit says why a resource cannot have a service, and what to do. It returns "" if it can.
-func Unfit(r *control.Resource) string {
-	if last := r.Restore(); last.IsUnfinished() {
-		return last.Refusal(r.Name)
-	}
-	cannot := r.Name + " cannot have a service, because "
-	if len(r.Connections) < 2 {
-		return cannot + "it has fewer than three nodes. Two nodes cannot tell a dead peer from a cut cable, so both would run the service. Add a tie-breaker, which needs no disk, or a witness with 'urbdadm apply --witness'"
-	}
-	if slices.ContainsFunc(r.Connections, func(c control.Connection) bool { return c.Net.TwoPrimaries }) {
-		return cannot + "it allows two Primaries, and both would mount the volumes. Remove allow-two-primaries on all nodes, and run 'urbdadm adjust " + r.Name + "' there"
-	}
-	for i := range r.Devices {
-		if d := &r.Devices[i]; !health.HasPromise(d) {
-			why := d.Stats.NoRecord
-			if why == "" {
-				why = "it needs quorum majority, protocol C, and this release of urbd on all nodes"
-			}
-			return cannot + "it does not have the promise 'urbd' (" + why + "), so a fail-over could lose writes. 'urbdadm health " + r.Name + "' says more"
-		}
-	}
-	return ""
-}
-
 // IsCandidate reports whether a service may run on this node.
 func IsCandidate(r *control.Resource, s *servicefile.Service) bool {
-	return s.OnDiskless || slices.ContainsFunc(r.Devices, func(d control.Device) bool { return !d.Info.IntentionalDiskless })
+	return s.OnDiskless || hasOwnDisks(r)
+}
+
+// hasOwnDisks reports whether this node is meant to have a disk.
+func hasOwnDisks(r *control.Resource) bool {
+	return slices.ContainsFunc(r.Devices, func(d control.Device) bool { return !d.Info.IntentionalDiskless })
 }
 
 // HasGoodDisks reports whether all volumes have an UpToDate disk on this node.
@@ -103,7 +83,7 @@ func HasGoodDisks(r *control.Resource) bool {
 // factsOf condenses a resource for the rules. askedAt is a time before the daemon was asked.
 func factsOf(r *control.Resource, askedAt time.Duration) *rules.Resource {
 	f := &rules.Resource{IsPrimary: r.Info.Role == genl.RolePrimary || isReplaced(r), IsReplaced: isReplaced(r), HasQuorum: true, ConfirmedAt: askedAt,
-		MayPromote: client.PromotionOf(r).May, HasDisk: HasGoodDisks(r)}
+		MayPromote: client.PromotionOf(r).May, HasDisk: HasGoodDisks(r), HasRival: rivalOf(r) != "", HasUnmetDisk: hasUnmetDisk(r)}
 	for i := range r.Devices {
 		d := &r.Devices[i]
 		f.HasQuorum = f.HasQuorum && d.Info.HasQuorum
@@ -111,6 +91,9 @@ func factsOf(r *control.Resource, askedAt time.Duration) *rules.Resource {
 		if !d.Facts.Confirmed {
 			f.ConfirmedAt = 0
 		}
+	}
+	if f.HasQuorum && needsNoLease(r) {
+		f.ConfirmedAt = askedAt
 	}
 	for i := range r.Connections {
 		c := &r.Connections[i]

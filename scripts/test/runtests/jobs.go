@@ -53,6 +53,10 @@ var jobs = []job{
 		commands: []string{"go test -count=1 -v -timeout 20m -run ^TestManual_NewStartOfAService$ ./internal/provision/e2e -new-start"},
 	},
 	{
+		name: "forced-service", about: "a service runs on a server that was forced beside a lost witness, and on a single node that grows into a cluster",
+		commands: []string{"go test -count=1 -v -timeout 10m -run TestForced|TestSingleNode ./internal/service/e2e -way-back"},
+	},
+	{
 		name: "debian-units", about: "Debian's own units of nginx, Samba and the NFS server as a service; it downloads their packages",
 		commands: []string{"scripts/test/debian-units"},
 	},

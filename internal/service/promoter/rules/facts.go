@@ -31,15 +31,19 @@ const (
 type Resource struct {
 	IsPrimary  bool
 	IsReplaced bool // This node is still Primary, and another one has been promoted since.
+	HasRival   bool // Another node has been Primary beside this one, and no record says which of them is right.
 	HasQuorum  bool
-	// ConfirmedAt is a time at or before the last question that a majority has confirmed for all volumes, or 0.
+	// ConfirmedAt is a time at or before the last question that a majority has confirmed for all volumes, or 0. For a
+	// Primary that no promoter would replace, it is the time of the look.
 	ConfirmedAt time.Duration
 
-	IsFit      bool // The service may begin here: the promise holds, there is only one Primary, and this node is a candidate.
+	IsFit      bool // The service may begin here: no other node may have it, and this node is a candidate.
 	MayPromote bool
 	HasDisk    bool // All volumes have an UpToDate disk here.
 	FitPeers   int  // How many connected nodes have such disks.
 	Rank       int  // How many of those have a lower node-id.
+
+	HasUnmetDisk bool // A peer with a disk has not been connected since the resource came up.
 
 	Primary        string // The connected peer that is Primary, or "".
 	PrimaryIsLost  bool   // A peer that is not connected was Primary when it was last heard.

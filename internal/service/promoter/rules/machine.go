@@ -64,6 +64,7 @@ type Machine struct {
 
 	lastStep    time.Duration
 	since       time.Duration // When the start, the run or the stop began.
+	upSince     time.Duration // Since then the daemon has shown the resource, or 0.
 	quorumAt    time.Duration // When the daemon last showed quorum, or showed nothing.
 	confirmedAt time.Duration
 
@@ -117,6 +118,11 @@ func (m *Machine) observe(f *Facts) {
 	if r != nil && r.IsPrimary && !r.IsReplaced && m.address.freeAt == 0 {
 		m.address.freeAt = f.Now + AddressWait
 	}
+	if r == nil {
+		m.upSince = 0
+	} else if m.upSince == 0 {
+		m.upSince = f.Now
+	}
 	if r == nil || r.HasQuorum || m.Phase == Standby {
 		m.quorumAt = f.Now
 	}
@@ -165,6 +171,8 @@ func (m *Machine) reasonToLeave(f *Facts) string {
 		return "this node is not Primary any more"
 	case r != nil && r.IsReplaced:
 		return "another node has been promoted"
+	case r != nil && r.HasRival:
+		return "another node is Primary too"
 	case f.Now-m.quorumAt >= quorumPatience:
 		return "this node has lost quorum"
 	case f.Now-m.confirmedAt >= confirmPatience:

@@ -330,3 +330,28 @@ func TestAddressEndsBeforeASuccessorTakesIt(t *testing.T) {
 		}
 	})
 }
+
+func TestABootWaitsForAnUnmetDisk(t *testing.T) {
+	n := newNode()
+	n.resource.HasUnmetDisk = true
+	if took := n.until(t, Mounting); took < meetingPause {
+		t.Errorf("the node is promoted after %v", took)
+	}
+
+	// A disk that has been away since the boot does not delay a later fail-over.
+	n = newNode()
+	n.resource.HasUnmetDisk, n.resource.MayPromote = true, false
+	n.run(time.Minute)
+	n.resource.MayPromote = true
+	if took := n.until(t, Mounting); took > time.Second {
+		t.Errorf("the fail-over takes %v", took)
+	}
+}
+
+func TestARivalEndsTheService(t *testing.T) {
+	n := running(t)
+	n.resource.HasRival, n.resource.IsFit = true, false
+	if took := n.until(t, Standby); took > time.Second || n.addressUntil != 0 || n.resource.IsPrimary {
+		t.Errorf("after %v the node is %+v", took, n)
+	}
+}

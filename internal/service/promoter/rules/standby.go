@@ -8,6 +8,7 @@ const (
 	rankPause     = 250 * time.Millisecond // It keeps two equal nodes from asking for the same votes at once.
 	disklessPause = 3 * time.Second        // A node with a disk has had several tries by then.
 	retryPause    = 300 * time.Millisecond // After a promotion that was refused.
+	meetingPause  = 5 * time.Second        // After a boot. A disk that was forced meanwhile has connected by then, if it can.
 
 	// After a failure of the service a node waits for firstFailurePause, and twice as long after each further one. The
 	// pause counts from when it has let the service go, so a node whose failures lie further back tries next.
@@ -47,6 +48,7 @@ func (m *Machine) standBy(f *Facts, d *Decision) {
 		m.standby = standby{}
 		m.enter(Mounting, f)
 	case r.IsPrimary, r.PrimaryReturns && f.Wish != Take:
+	case r.HasUnmetDisk && f.Now < m.upSince+meetingPause:
 	case f.Now >= max(s.retryAt, s.freeSince+precedence(f), m.pausesUntil(f)):
 		m.begin(Promote, d)
 	}
