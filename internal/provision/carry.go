@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/urbd/urbd/control/config"
+	"github.com/urbd/urbd/internal/backup/setup"
 )
 
 // This file chooses the options of a backup's configuration that a new start takes over.
@@ -41,8 +42,14 @@ func carriedSettings(old *config.Resource, nodes, disks int) []config.Setting {
 	all = slices.DeleteFunc(all, func(s config.Setting) bool {
 		return slices.Contains(ofTheOldSite, s.Option.Name) || !hasSameShape && slices.Contains(ofTheShape, s.Option.Name) || s.Option.Name == "shared-secret"
 	})
+	all = slices.DeleteFunc(all, isIncompleteHandler)
 	slices.SortStableFunc(all, func(a, b config.Setting) int { return strings.Compare(a.Option.Name, b.Option.Name) })
 	return slices.CompactFunc(all, isSameSetting)
+}
+
+// isIncompleteHandler reports whether a handler lacks its arguments. It must not run as root with others in their place.
+func isIncompleteHandler(s config.Setting) bool {
+	return s.Option.Section == config.SectionHandlers && setup.IsIncomplete(s.Value)
 }
 
 func isSameSetting(a, b config.Setting) bool { return a.Option == b.Option && a.Value == b.Value }

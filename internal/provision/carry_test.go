@@ -10,7 +10,7 @@ import (
 	"github.com/urbd/urbd/replication/md"
 )
 
-const oldConfig = `common { net { shared-secret "common secret"; ko-count 9; } handlers { fence-peer "/bin/fence \"x\""; } }
+const oldConfig = `common { net { shared-secret "common secret"; ko-count 9; } handlers { fence-peer "/bin/fence \"x\""; split-brain /bin/tell; } }
 resource r0 {
 	options { auto-promote yes; cpu-mask 3; }
 	disk { al-extents 2000; c-max-rate 40M; resync-after other/0; }
@@ -53,7 +53,7 @@ func TestNewStart_TakesOverWhatFits(t *testing.T) {
 		p.start = &newStart{carried: carriedSettings(old.Resource, nodes, nodes)}
 		text := p.configText()
 		resolve(t, text)
-		for line, want := range map[string]bool{"ko-count 9;": true, `fence-peer "/bin/fence \"x\"";`: true, "al-extents 2000;": true, "c-max-rate 40M;": true,
+		for line, want := range map[string]bool{"ko-count 9;": true, "fence-peer": false, "/bin/tell": true, "al-extents 2000;": true, "c-max-rate 40M;": true,
 			"wfc-timeout 5;": true, "protocol A;": true, "auto-promote yes;": promotes, "quorum majority;": nodes > 2, p.secret: true,
 			"protocol C;": false, "auto-promote no;": false, "cpu-mask": false, "resync-after": false, "tls-keyring": false, "read-balancing": false} {
 			if strings.Contains(text, line) != want {

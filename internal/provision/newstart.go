@@ -17,7 +17,9 @@ import (
 	"github.com/urbd/urbd/internal/backup/restore"
 	"github.com/urbd/urbd/internal/backup/setup"
 	"github.com/urbd/urbd/internal/ondisk/signature"
+	"github.com/urbd/urbd/internal/proc/shell"
 	"github.com/urbd/urbd/internal/service"
+	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
 // This file is what "init --from" adds to init. It only reads the backup's folder, which may belong to a site that is alive.
@@ -114,17 +116,26 @@ func (p *plan) prepareStart(stderr io.Writer) {
 	if s.setup.Service == nil {
 		return
 	}
-	if s.setup.ServiceLacksSecret() {
-		s.whyNotAService = "a state holds no password. Put that in the place of " + setup.Blank
+	if slices.ContainsFunc(s.setup.Service.Mounts, func(m servicefile.Mount) bool { return setup.IsIncomplete(m.Options) }) {
+		s.whyNotAService = "a state holds no password. Put that in the place of " + shell.Blank
 	}
-	if p.spec.voters() < 3 {
-		s.whyNotAService = "it needs three nodes. Add one, or a witness, with 'urbdadm apply'"
+	if p.spec.voters() == 2 {
+		s.whyNotAService = "it needs three nodes, or a single one. Add one, or a witness, with 'urbdadm apply'"
 	}
 	for _, m := range p.members {
-		if _, err := m.ask(request{Step: stepService, Start: &startRequest{Service: s.setup.Service, IsTrial: true}}); err != nil {
+		if _, err := m.ask(request{Step: stepService, Start: &startRequest{Service: s.usableService(), IsTrial: true}}); err != nil {
 			s.whyNotAService = err.Error()
 		}
 	}
+}
+
+// usableService returns the state's service without a check that could only fail.
+func (s *newStart) usableService() *servicefile.Service {
+	usable := *s.setup.Service
+	if setup.IsIncomplete(usable.CheckCommand) {
+		usable.CheckCommand = ""
+	}
+	return &usable
 }
 
 // checkStoredRoom refuses a disk that cannot take the state's volume.
@@ -172,16 +183,24 @@ func (p *plan) showStart(w io.Writer) {
 	}
 	list("These options are taken over:", s.carried, func(o config.Setting) bool { return !isHandler(o) })
 	list("These HANDLERS are taken over, and will run as root. Make sure that they do nothing to the old site; --data-only leaves them out:", s.carried, isHandler)
-	if slices.ContainsFunc(s.carried, func(o config.Setting) bool { return isHandler(o) && strings.Contains(o.Value, setup.Blank) }) {
-		fmt.Fprintf(w, "A state holds no password. Put those of the handlers in the place of %s on each node, and run 'urbdadm adjust %s'.\n", setup.Blank, p.spec.Resource)
-	}
-	list("These options belong to the old nodes, and are left out:", s.setup.Settings, func(o config.Setting) bool { return !hasSetting(s.carried, o) })
+	list("These options belong to the old nodes, and are left out:", s.setup.Settings, func(o config.Setting) bool { return !hasSetting(s.carried, o) && !isIncompleteHandler(o) })
 	p.showWhatIsOff(w)
 }
 
 func (p *plan) showWhatIsOff(w io.Writer) {
 	s, name := p.start, p.spec.Resource
-	if stored := s.setup.Service; stored != nil && s.whyNotAService == "" {
+	if lacking := slices.DeleteFunc(slices.Clone(s.setup.Settings), func(o config.Setting) bool { return !isIncompleteHandler(o) }); len(lacking) > 0 {
+		fmt.Fprintf(w, "These HANDLERS ARE LEFT OUT, because a state holds no arguments that could be a password. Add them to the file on each node, "+
+			"with their arguments in the place of %s, and run 'urbdadm adjust %s':\n", shell.Blank, name)
+		for _, o := range lacking {
+			fmt.Fprintf(w, "  %s\n", printable(o.Statement()))
+		}
+	}
+	if stored := s.setup.Service; stored != nil && s.whyNotAService == "" && setup.IsIncomplete(stored.CheckCommand) {
+		fmt.Fprintf(w, "The service stays off, and its CHECK IS LEFT OUT, because a state holds no arguments that could be a password. "+
+			"'urbdadm service %s resume' starts it without a check. To start it with one, put the arguments in the place of %s:\n  %s\n",
+			name, shell.Blank, printable(service.CommandFor(stored, name)))
+	} else if stored != nil && s.whyNotAService == "" {
 		fmt.Fprintf(w, "The service stays off until 'urbdadm service %s resume'. To change it, start it with a command like its own:\n  %s\n", name, printable(service.CommandFor(stored, name)))
 	} else if stored != nil {
 		fmt.Fprintf(w, "The service is not set up here: %s.\nThis was its command:\n  %s\n", s.whyNotAService, printable(service.CommandFor(stored, name)))
@@ -234,7 +253,7 @@ func (p *plan) finishStart(std Streams) error {
 	}
 	for _, m := range p.members {
 		if s.setup.Service != nil && s.whyNotAService == "" {
-			if _, err := m.ask(request{Step: stepService, Start: &startRequest{Service: s.setup.Service}}); err != nil {
+			if _, err := m.ask(request{Step: stepService, Start: &startRequest{Service: s.usableService()}}); err != nil {
 				return err
 			}
 		}

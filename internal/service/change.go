@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/urbd/urbd/internal/proc/shell"
 	"github.com/urbd/urbd/internal/remote"
 	"github.com/urbd/urbd/internal/service/promoter"
 	"github.com/urbd/urbd/internal/service/servicefile"
@@ -71,7 +72,7 @@ func describe(out io.Writer, s *servicefile.Service) {
 		fmt.Fprintf(out, "  starts %s\n", u)
 	}
 	if s.CheckCommand != "" {
-		fmt.Fprintf(out, "  checks the service with: %s\n", s.CheckCommand)
+		fmt.Fprintf(out, "  checks the service with: %s\n", strings.Replace(shell.Public(s.CheckCommand), shell.Blank, "(the rest is not shown)", 1))
 	}
 	if s.RebootIfStuck {
 		fmt.Fprintf(out, "  is reset if the service has not stopped after %v\n", s.StopTimeout())

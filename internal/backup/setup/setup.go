@@ -7,11 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/urbd/urbd/control/config"
 	"github.com/urbd/urbd/internal/backup/farcopy"
 	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/proc/shell"
 	"github.com/urbd/urbd/internal/service/servicefile"
 	"github.com/urbd/urbd/internal/stored"
 )
@@ -50,12 +50,8 @@ func Gather(conf *config.Resources, resource string) (map[string][]byte, error) 
 			files[name], room = text, room-len(text)
 		}
 	}
-	secrets := secretsOf(conf)
 	if s, err := servicefile.Read(resource); s != nil {
-		s.CheckCommand = withoutSecrets(s.CheckCommand, secrets)
-		for i := range s.Mounts {
-			s.Mounts[i].Options = withoutSecrets(s.Mounts[i].Options, secrets)
-		}
+		removeSecrets(s)
 		text, err := attachment.Encode(s.InMode(servicefile.Stopped))
 		add(serviceName, text, err)
 	} else {
@@ -66,7 +62,7 @@ func Gather(conf *config.Resources, resource string) (map[string][]byte, error) 
 		add(scheduleName, text, errors.Join(b.Unreadable, err))
 	}
 	if conf != nil && conf.Find(resource) != nil {
-		text, err := publicText(conf.Tree, resource, secrets)
+		text, err := publicText(conf.Tree, resource)
 		add(configName, text, err)
 	}
 	return files, errors.Join(problems...)
@@ -74,7 +70,7 @@ func Gather(conf *config.Resources, resource string) (map[string][]byte, error) 
 
 // publicText returns one resource with all that it inherits, and without its secrets. Comments may have secrets too, so the
 // text is printed from the tree.
-func publicText(tree *config.Tree, resource string, secrets []string) ([]byte, error) {
+func publicText(tree *config.Tree, resource string) ([]byte, error) {
 	all := tree.Inherited().Resources
 	own := *all[slices.IndexFunc(all, func(r *config.ResourceSection) bool { return r.Name == resource })]
 	own.TemplateFile = ""
@@ -96,36 +92,10 @@ func publicText(tree *config.Tree, resource string, secrets []string) ([]byte, e
 	}
 	if handlers := copied.Resources[0].Sections[config.SectionHandlers]; handlers != nil {
 		for i := range handlers.List {
-			handlers.List[i].Value = withoutSecrets(handlers.List[i].Value, secrets)
+			handlers.List[i].Value = shell.Public(handlers.List[i].Value)
 		}
 	}
 	return dump(copied.Resources[0])
-}
-
-func isSecret(s config.Setting) bool { return s.Option.Name == "shared-secret" }
-
-// secretsOf returns the secrets of all resources, because these may share their handlers. conf may be nil.
-func secretsOf(conf *config.Resources) (secrets []string) {
-	if conf == nil || conf.Tree == nil {
-		return nil
-	}
-	for _, r := range conf.Tree.Inherited().Resources {
-		for _, section := range sectionsOf(r) {
-			for _, s := range section.List {
-				if isSecret(s) {
-					secrets = append(secrets, s.Value)
-				}
-			}
-		}
-	}
-	slices.Sort(secrets)
-	return slices.Compact(secrets)
-}
-
-// ServiceLacksSecret reports whether the service cannot run as it is stored.
-func (s *Setup) ServiceLacksSecret() bool {
-	return strings.Contains(s.Service.CheckCommand, Blank) ||
-		slices.ContainsFunc(s.Service.Mounts, func(m servicefile.Mount) bool { return strings.Contains(m.Options, Blank) })
 }
 
 // sectionsOf returns every section of options that a resource has.

@@ -16,6 +16,9 @@ import (
 
 const secretName = "shared-secret"
 
+// ServiceName is the setting that has the service. Its values are not shown, because the check may hold a password.
+const ServiceName = "the service"
+
 // ofConnection is the name of a setting of a connection, which is the same at both of its ends.
 func ofConnection(option, one, other string) string {
 	return fmt.Sprintf("%s between %s and %s", option, min(one, other), max(one, other))
@@ -115,7 +118,7 @@ func differingSettings(resource string, nodes []string, answers map[string]answe
 		for _, node := range slices.Sorted(maps.Keys(values)) {
 			each, f.Nodes = append(each, values[node]+" on "+node), append(f.Nodes, node)
 		}
-		if strings.HasPrefix(name, secretName) {
+		if strings.HasPrefix(name, secretName) || name == ServiceName {
 			reasons = append(reasons, "The nodes differ in "+name+".")
 		} else {
 			reasons = append(reasons, fmt.Sprintf("The nodes differ in %s: it is %s.", name, strings.Join(each, ", ")))

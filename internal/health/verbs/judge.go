@@ -169,7 +169,7 @@ func (j judgement) addSettings(answer *health.NodeReport, r *control.Resource, t
 		answer.Settings = map[string]map[string]string{}
 	}
 	answer.Settings[r.Name] = allnodes.Settings(r, own, nodes, salt)
-	answer.Settings[r.Name]["the service"] = serviceText(r.Name)
+	answer.Settings[r.Name][allnodes.ServiceName] = serviceText(r.Name)
 }
 
 // daemonProblem explains why the daemon could not be asked, and what to do.

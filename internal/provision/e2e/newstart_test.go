@@ -22,7 +22,7 @@ func TestNewStart_OnEqualDisks(t *testing.T) {
 	alpha, beta, gamma := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	old := `resource old {
 	net { cram-hmac-alg sha256; shared-secret "the old secret"; ko-count 9; } # It was "an older secret".
-	handlers { split-brain "/usr/bin/notify 'the old secret'"; }
+	handlers { split-brain "/usr/bin/page 'the old secret' bare-password"; out-of-sync /usr/bin/notify; }
 	options { cpu-mask 1; }
 	volume 0 { device minor 7; disk /dev/sdb; meta-disk internal; }
 	volume 3 { device minor 8; disk /dev/sdc; meta-disk internal; }
@@ -40,7 +40,7 @@ func TestNewStart_OnEqualDisks(t *testing.T) {
 		}
 	}
 	gamma.Run("urbdadm", "backup", "old", "/var/backups/old")
-	gamma.Fails("grep", "-rq", "old secret", "/var/backups/old")
+	gamma.Fails("grep", "-rq", "-e", "old secret", "-e", "bare-password", "/var/backups/old")
 	gamma.Run("urbdadm", "view", "--from", "/var/backups/old", "--", "sh", "-c", `nbdcopy "$URBD_VIEW_3" /run/copy`)
 	expectEqual(t, "the view of the state", contentOf(t, gamma, "/run/copy"), want[1])
 	const listFolder = "find /var/backups/old -printf '%p %s %T@ %C@\\n'"
@@ -61,7 +61,7 @@ func TestNewStart_OnEqualDisks(t *testing.T) {
 	if err != nil || refused.Status == 0 {
 		t.Fatalf("without a yes: %+v, %v", refused, err)
 	}
-	expectText(t, refused.Stdout, "ko-count 9;", `split-brain "/usr/bin/notify 'SECRET'";`, "left out:\n  cpu-mask 1;", "one bit for each 8 KiB")
+	expectText(t, refused.Stdout, "ko-count 9;", "HANDLERS ARE LEFT OUT", `split-brain "/usr/bin/page SECRET";`, "left out:\n  cpu-mask 1;", "one bit for each 8 KiB")
 	alpha.Run("test", "!", "-e", resourceFile)
 
 	// alpha's agent gets only the first 9 MiB of its input.
@@ -72,6 +72,7 @@ func TestNewStart_OnEqualDisks(t *testing.T) {
 	expectText(t, gamma.Run(start...), "demo is set up, and has the state")
 	expectData(beta, 2)
 	expectText(t, string(contentOf(t, beta, resourceFile)), "ko-count 9;", "/usr/bin/notify", "volume 3")
+	beta.Fails("grep", "/usr/bin/page", resourceFile)
 	copy(want[0], noise(77, mib))
 	write(t, alpha, 1, 0, want[0][:mib])
 	expectText(t, gamma.Run(start...), "Nothing is restored")

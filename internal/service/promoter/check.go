@@ -11,6 +11,7 @@ import (
 
 	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/internal/proc/program"
+	"github.com/urbd/urbd/internal/proc/shell"
 	"github.com/urbd/urbd/internal/service/promoter/rules"
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
@@ -42,7 +43,9 @@ func runCheck(ctx context.Context, command string, patience time.Duration) strin
 		return fmt.Sprint("the check cannot be started: ", err)
 	}
 	defer from.Close()
-	c := exec.Command("/bin/sh", "-c", command)
+	args, env := shell.Call(command)
+	c := exec.Command(shell.Path, args...)
+	c.Env = append(os.Environ(), env...)
 	c.Dir, c.Stdout, c.Stderr, c.SysProcAttr = "/", to, to, &syscall.SysProcAttr{Setpgid: true}
 	err = c.Start()
 	to.Close()

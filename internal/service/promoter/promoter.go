@@ -56,6 +56,9 @@ func Run(quit context.Context, resource, setup string, log zerolog.Logger) error
 	if err != nil {
 		return err
 	}
+	if err := servicefile.MakePrivate(resource); err != nil {
+		log.Warn().Err(err).Msg("other users can read the check of the service")
+	}
 	lock, err := lockResource(resource)
 	if err != nil {
 		return err

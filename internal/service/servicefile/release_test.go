@@ -2,7 +2,9 @@ package servicefile
 
 import (
 	"net/netip"
+	"os"
 	"reflect"
+	"syscall"
 	"testing"
 )
 
@@ -34,4 +36,21 @@ func TestMarkedModeOf05(t *testing.T) {
 			t.Errorf("with the mode %s the service is read as %+v, %v", mode, s, err)
 		}
 	}
+}
+
+// Release 0.5 has let everybody read the check.
+func TestFileIsPrivate(t *testing.T) {
+	Dir = t.TempDir() + "/urbd.d"
+	expectMode := func(path string, want os.FileMode, failed error) {
+		t.Helper()
+		if info, err := os.Stat(path); failed != nil || err != nil || info.Mode().Perm() != want {
+			t.Fatalf("%s is %+v: %v, %v", path, info, failed, err)
+		}
+	}
+	defer syscall.Umask(syscall.Umask(0o022))
+	expectMode(Path("db"), 0o600, Write("db", example()))
+	expectMode(Dir, 0o755, os.Chmod(Path("db"), 0o644))
+	expectMode(Path("db"), 0o600, MakePrivate("db"))
+	expectMode(Path("db"), 0o644, os.Chmod(Path("db"), 0o644))
+	expectMode(Path("db"), 0o600, Write("db", example()))
 }

@@ -1,6 +1,6 @@
 // Package servicefile has the files of a resource's service, which "urbdadm service" sets up.
 //
-//	/etc/urbd.d/NAME.service.json        Service: what runs on the Primary. It is the same on all nodes.
+//	/etc/urbd.d/NAME.service.json        Service: what runs on the Primary. It is the same on all nodes, and only root reads it.
 //	/run/urbd/service/NAME/status.json   Status: what this node's promoter does, for health and the metrics.
 //	/run/urbd/service/NAME/move.json     Move: where "urbdadm move" wants the service, while that command runs.
 //	/var/lib/urbd/service-history/NAME.json   History: where the service has run, and why it has left.
@@ -14,6 +14,7 @@ import (
 	"os"
 	"strings"
 
+	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/folders"
 	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/stored"
@@ -42,7 +43,8 @@ func Resources() (names []string) {
 	return names
 }
 
-var serviceFile = stored.Kind{IsIndented: true,
+// serviceFile is private, because the check may hold a password.
+var serviceFile = stored.Kind{IsIndented: true, IsPrivate: true,
 	Next: "Repeat 'urbdadm service' with all its options. If you have edited the file on purpose, correct it and remove its key \"checksum\""}
 
 // checkMark ends the mode in the file that release 0.5 has stored for a service with a check.
@@ -65,7 +67,19 @@ func Read(resource string) (*Service, error) {
 
 // Write replaces the service of a resource, and makes the new file stable.
 func Write(resource string, s *Service) error {
+	if err := atomicfile.MakeDir(Dir); err != nil { // The folder is not private, because it has the configuration too.
+		return err
+	}
 	return serviceFile.Write(Path(resource), s)
+}
+
+// MakePrivate takes a file that release 0.5 has written from the other users.
+func MakePrivate(resource string) error {
+	info, err := os.Stat(Path(resource))
+	if err != nil || info.Mode()&0o077 == 0 {
+		return err
+	}
+	return os.Chmod(Path(resource), 0o600)
 }
 
 // read returns nil if there is no such file.

@@ -1,6 +1,7 @@
 package servicefile
 
 import (
+	"cmp"
 	"errors"
 	"os"
 	"path/filepath"
@@ -89,12 +90,17 @@ func ReadStatus(resource string) *Status {
 }
 
 // Look returns the service of a resource, and the status of its promoter if that is at work. The error is that of Read.
+// A user who may not read the file gets a service without parts, in the mode that the promoter tells.
 func Look(resource string) (*Service, *Status, error) {
 	service, err := Read(resource)
-	if status := ReadStatus(resource); status.IsFresh() {
-		return service, status, err
+	status := ReadStatus(resource)
+	if _, hidden := os.Lstat(Path(resource)); hidden == nil && errors.Is(err, os.ErrPermission) {
+		service, err = &Service{Mode: cmp.Or(status, &Status{Mode: Run}).Mode}, nil
 	}
-	return service, nil, err
+	if !status.IsFresh() {
+		status = nil
+	}
+	return service, status, err
 }
 
 // WriteStatus replaces the status of a promoter.

@@ -10,6 +10,7 @@ import (
 	"syscall"
 
 	"github.com/urbd/urbd/internal/cli/getopt"
+	"github.com/urbd/urbd/internal/proc/shell"
 	"github.com/urbd/urbd/internal/service"
 	"github.com/urbd/urbd/internal/service/promoter"
 	"github.com/urbd/urbd/internal/service/servicefile"
@@ -104,6 +105,9 @@ func (c command) serviceOptions(j *service.Job, t verb.Local) (want *servicefile
 		case "check":
 			if s.CheckCommand != "" || strings.TrimSpace(p.Value) == "" {
 				err = errors.New("it takes one command: give one such as 'pg_isready', or join several with &&")
+			}
+			if p.Value == shell.Blank || strings.HasSuffix(p.Value, " "+shell.Blank) && shell.Public(p.Value) == p.Value {
+				err = errors.New("a backup does not hold the arguments of a check: write them in the place of " + shell.Blank)
 			}
 			s.CheckCommand = p.Value
 		case "on-diskless":

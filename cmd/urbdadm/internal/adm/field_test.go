@@ -163,3 +163,20 @@ func TestQuorumOfTwo(t *testing.T) {
 		t.Errorf("exit code %d\n%s", code, stderr)
 	}
 }
+
+// The daemon logs what urbdadm says of a handler that has failed.
+func TestPasswordOfAHandler(t *testing.T) {
+	t.Setenv("__DRBD_NODE__", "alpha")
+	conf := filepath.Join(t.TempDir(), "conf")
+	text := `global { disable-ip-verification; } resource r0 { device minor 5; disk /dev/x; meta-disk internal;
+		handlers { pri-lost "PASSWORD=s3cret cat /proc/$$/cmdline; exit 3"; }
+		on alpha { node-id 0; address 10.0.0.1:1; } on beta { node-id 1; address 10.0.0.2:1; } }`
+	if err := os.WriteFile(conf, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	argv0, _ := fakeTools(t, "")
+	stdout, stderr, code := run(argv0, "-c", conf, "-v", "pri-lost", "r0")
+	if code != 3 || strings.Contains(stdout+stderr, "s3cret") || !strings.Contains(stderr, "cat SECRET") {
+		t.Errorf("exit code %d\n%s\n%s", code, stdout, stderr)
+	}
+}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/control/config"
+	"github.com/urbd/urbd/internal/proc/shell"
 	"github.com/urbd/urbd/internal/verb"
 )
 
@@ -43,7 +44,7 @@ func (a *app) timeout(p patience) time.Duration {
 
 // argv is the command line of c as it is printed, and the program behind it.
 func (a *app) argv(c *call) (argv []string, path string) {
-	tool := program{"/bin/sh", "/bin/sh"}
+	tool := program{shell.Path, shell.Path}
 	switch c.tool {
 	case toolSetup:
 		tool = a.setup
@@ -145,6 +146,9 @@ func (a *app) child(c *call, out io.Writer) int {
 	args, env := argv[1:], []string(nil)
 	if c.tool == toolSetup && a.opts.setup == "" { // another tool may not know how
 		args, env = withoutSecret(args)
+	}
+	if c.tool == toolShell {
+		args, env = shell.Call(c.args[0])
 	}
 	if c.tool == toolSetup {
 		env = append(env, "URBD_OPTIONS_CHECKED=1") // We have warned of options without effect already.

@@ -1,6 +1,10 @@
 package adm
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/urbd/urbd/internal/proc/shell"
+)
 
 // A shared secret is no argument of the setup tool: everybody may read those. It
 // goes through the environment, which only root reads.
@@ -24,6 +28,9 @@ func withoutSecret(args []string) (out, env []string) {
 
 // masked returns args for messages, which may end up in a log.
 func masked(args []string) []string {
+	if len(args) == 3 && args[0] == shell.Path { // It is the line of a handler.
+		return []string{args[0], args[1], shell.Public(args[2])}
+	}
 	var out []string
 	for _, arg := range args {
 		if strings.HasPrefix(arg, secretOption) {

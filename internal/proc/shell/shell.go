@@ -1,0 +1,38 @@
+// Package shell keeps the passwords in an administrator's line of the shell from other users. Handlers and the check of a
+// service are such lines. No pattern tells a password from another argument, so all but the program's name counts as secret.
+package shell
+
+import (
+	"strings"
+
+	"github.com/urbd/urbd/internal/pattern"
+)
+
+// Path is the shell that runs a line.
+const Path = "/bin/sh"
+
+// Call returns the arguments with which Path runs a line, and what its environment needs for that. Everybody may read the
+// arguments of a process, and only its owner the environment. The programs of the line do not inherit the variable.
+func Call(line string) (args, env []string) {
+	return []string{"-c", `eval "unset URBD_LINE; $URBD_LINE"`}, []string{"URBD_LINE=" + line}
+}
+
+// Blank stands for what Public has left out.
+const Blank = "SECRET"
+
+// firstProgram has the name of the program as its group. It passes over assignments only if their ends are beyond doubt.
+var firstProgram = pattern.Lazy(`^(?:\w+=(?:'[^']*'|"[^"\\$\x60]*"|[\w.,:/@%+=-])* +)*([\w./+-]+)(?: |$)`)
+
+// Public returns what may be shown or stored of a line. That is the line if it is only the name of a program, and
+// otherwise that name and Blank.
+func Public(line string) string {
+	line = strings.TrimSpace(line)
+	switch found := firstProgram().FindStringSubmatch(line); {
+	case line == "" || found != nil && found[1] == line:
+		return line
+	case found == nil:
+		return Blank
+	default:
+		return found[1] + " " + Blank
+	}
+}
