@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/internal/proc/shell"
+	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/internal/remote"
 	"github.com/urbd/urbd/internal/service/promoter"
 	"github.com/urbd/urbd/internal/service/servicefile"
@@ -51,6 +52,9 @@ func (j *Job) incomplete(err error) error {
 func check(nodes []*node, want *servicefile.Service) error {
 	var refusals []error
 	for _, n := range nodes {
+		if want.HasKeyFile() && n.session.Level < release.Level06 {
+			return fmt.Errorf("%s runs urbd %v, which opens no LUKS. Upgrade it first", n.name, n.session.Level)
+		}
 		if err := n.ask(request{Step: stepCheck, Service: want}); err != nil {
 			return err
 		}
@@ -63,6 +67,9 @@ func check(nodes []*node, want *servicefile.Service) error {
 
 func describe(out io.Writer, s *servicefile.Service) {
 	for _, m := range s.Mounts {
+		if m.KeyFile != "" {
+			fmt.Fprintf(out, "  opens LUKS on volume %d with %s\n", m.Volume, m.KeyFile)
+		}
 		fmt.Fprintf(out, "  %s\n", strings.TrimSuffix(fmt.Sprintf("mounts volume %d on %s with %s", m.Volume, m.Dir, m.Options), " with "))
 	}
 	for _, a := range s.Addresses {

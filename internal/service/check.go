@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 
 	"github.com/urbd/urbd/control"
@@ -39,10 +40,28 @@ func (s *state) check(ctx context.Context, name string, want *servicefile.Servic
 	if s.Refusals, s.Plan = fitness.Refusals, fitness.Remarks; err != nil || !promoter.IsCandidate(r, want) {
 		return err
 	}
+	for _, m := range want.Mounts {
+		if m.KeyFile == "" && hasLUKS(promoter.GoodDisk(r.Device(m.Volume))) {
+			s.refuse("volume %d is encrypted with LUKS. Add --key-file", m.Volume)
+		}
+	}
 	if len(want.Mounts) > 0 && r.Info.Role == genl.RolePrimary && !promoter.IsHere(name) {
 		s.checkUnused(name)
 	}
 	return s.checkUnits(ctx, name, want)
+}
+
+// hasLUKS reports whether a disk begins with a header of LUKS. One that cannot be read is left to the mount.
+func hasLUKS(disk string) bool {
+	const magic = "LUKS\xba\xbe"
+	f, err := os.Open(disk)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	start := make([]byte, len(magic))
+	_, err = f.ReadAt(start, 0)
+	return err == nil && string(start) == magic
 }
 
 // checkUnused refuses a volume that somebody has mounted by hand, because the service could never leave this node.

@@ -18,6 +18,9 @@ func CommandFor(s *servicefile.Service, resource string) string {
 			word += ":" + m.Options
 		}
 		add("mount", word)
+		if m.KeyFile != "" {
+			add("key-file", fmt.Sprintf("%d:%s", m.Volume, m.KeyFile))
+		}
 	}
 	for _, a := range s.Addresses {
 		add("address", a.String())

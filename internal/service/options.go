@@ -47,6 +47,32 @@ func AddMount(s *servicefile.Service, word string, volumes []uint32) error {
 	return nil
 }
 
+var keyWord = pattern.Lazy(`(?s)^(?:([0-9]{1,5}):)?(/.*)$`)
+
+// AddKeyFile gives [VOLUME:]FILE to the mount of that volume. Without a number it is for all mounts.
+func AddKeyFile(s *servicefile.Service, word string) error {
+	parts := keyWord().FindStringSubmatch(word)
+	if parts == nil {
+		return fmt.Errorf("%q is no full path: give one such as /root/db.key or 1:/root/log.key", word)
+	}
+	number, noNumber := strconv.Atoi(parts[1])
+	isUsed := false
+	for i := range s.Mounts {
+		m := &s.Mounts[i]
+		if noNumber == nil && m.Volume != uint32(number) {
+			continue
+		}
+		if m.KeyFile != "" {
+			return fmt.Errorf("volume %d gets two key files: give each with its volume, as in %[1]d:%s", m.Volume, m.KeyFile)
+		}
+		m.KeyFile, isUsed = filepath.Clean(parts[2]), true
+	}
+	if !isUsed {
+		return fmt.Errorf("there is no --mount for %q: add one, or name another volume", word)
+	}
+	return nil
+}
+
 // AddAddress adds ADDRESS/LENGTH[@INTERFACE] to a service.
 func AddAddress(s *servicefile.Service, word string) error {
 	text, link, _ := strings.Cut(word, "@")

@@ -116,6 +116,9 @@ func (f *Fitness) checkMount(ctx context.Context, r *control.Resource, m service
 	if _, err := os.Lstat(Device(d)); err != nil && d.Stats.Socket != "" {
 		f.object("volume %d is an NBD socket, and --mount needs a block device. Use a kernel with ublk: 'urbdadm doctor' says more", m.Volume)
 	}
+	if m.KeyFile != "" {
+		f.checkKey(ctx, r.Name, m, d)
+	}
 	unit, err := systemd.Properties(ctx, MountUnit(m.Dir))
 	if err != nil {
 		return err

@@ -50,6 +50,11 @@ func (w worker) do(ctx context.Context, job rules.Job) error {
 func Device(d *control.Device) string { return fmt.Sprint("/dev/drbd", d.Minor) }
 
 func (w worker) mount(ctx context.Context) error {
+	if !IsHere(w.resource) { // A mapping from an earlier time may lie on a device that is gone.
+		if err := w.lock(ctx); err != nil {
+			return err
+		}
+	}
 	if err := givePermit(w.resource); err != nil {
 		return err
 	}
@@ -58,8 +63,12 @@ func (w worker) mount(ctx context.Context) error {
 		if d == nil {
 			return fmt.Errorf("%s has no volume %d for %s: run 'urbdadm service' with the mounts that are left", w.resource, m.Volume, m.Dir)
 		}
+		device, err := w.unlock(ctx, m, d)
+		if err != nil {
+			return err
+		}
 		link := volumeLink(w.resource, m.Volume)
-		if err := errors.Join(atomicfile.RemoveVolatile(link), os.Symlink(Device(d), link)); err != nil {
+		if err := errors.Join(atomicfile.RemoveVolatile(link), os.Symlink(device, link)); err != nil {
 			return err
 		}
 	}
@@ -92,7 +101,11 @@ func (w worker) unmount(ctx context.Context) (err error) {
 	return stop(ctx, units)
 }
 
+// demote also closes the mappings, so that one which stays busy leads to a forced demotion as any open volume does.
 func (w worker) demote(ctx context.Context) error {
+	if err := w.lock(ctx); err != nil {
+		return err
+	}
 	err := program.Run(ctx, w.setup, "secondary", w.resource)
 	if err != nil {
 		if _, gone := Look(w.resource); !errors.Is(gone, errNotUp) {

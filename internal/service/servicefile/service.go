@@ -46,6 +46,7 @@ type Mount struct {
 	Volume  uint32 `json:"volume"`
 	Dir     string `json:"dir"`
 	Options string `json:"options,omitempty"`
+	KeyFile string `json:"key-file,omitempty"` // If it is set, the volume has LUKS, and the file system is in that.
 }
 
 // An Address is an IP address that moves with the service.
@@ -73,6 +74,11 @@ func (s *Service) StopTimeout() time.Duration {
 // HasSameParts reports whether a service that runs as s can go on as other without a restart.
 func (s *Service) HasSameParts(other *Service) bool {
 	return slices.Equal(s.Mounts, other.Mounts) && slices.Equal(s.Addresses, other.Addresses) && slices.Equal(s.Units, other.Units)
+}
+
+// HasKeyFile reports whether a mount needs LUKS to be opened. s may be nil.
+func (s *Service) HasKeyFile() bool {
+	return s != nil && slices.ContainsFunc(s.Mounts, func(m Mount) bool { return m.KeyFile != "" })
 }
 
 // Equal reports whether the two are the same in everything. Either may be nil.
@@ -111,6 +117,9 @@ func (s *Service) Check() error {
 		if err := m.check(); err != nil {
 			return err
 		}
+		if slices.ContainsFunc(s.Mounts, func(o Mount) bool { return strings.HasPrefix(m.KeyFile+"/", o.Dir+"/") }) {
+			return fmt.Errorf("the key file %s lies on a volume of the service: keep it on each node's own disk", m.KeyFile)
+		}
 		if slices.ContainsFunc(s.Mounts[:i], func(o Mount) bool { return o.Dir == m.Dir || o.Volume == m.Volume }) {
 			return fmt.Errorf("the folder %s or volume %d is named twice: give each once", m.Dir, m.Volume)
 		}
@@ -147,6 +156,8 @@ func (m Mount) check() error {
 		return fmt.Errorf("systemd's files cannot hold the path %q: choose one without control characters, and without a space or backslash at its end", m.Dir)
 	case slices.Contains(systemDirs, m.Dir):
 		return fmt.Errorf("the node itself needs %s: choose another folder", m.Dir)
+	case m.KeyFile != "" && (!filepath.IsAbs(m.KeyFile) || !utf8.ValidString(m.KeyFile) || strings.ContainsFunc(m.KeyFile, isUnprintable)):
+		return fmt.Errorf("%q is no full path of a key file: give one such as /root/db.key", m.KeyFile)
 	case !mountOptions().MatchString(m.Options):
 		return fmt.Errorf("%q are no options of a mount: give some such as noatime,nodev", m.Options)
 	}

@@ -25,6 +25,7 @@ var serviceVerb = verb.Verb{Name: "service", Run: run(command.service), Usage: "
 		"stop stops it on all nodes, resume ends a pause or a stop, and remove takes it from all nodes. The resource needs three nodes and the promise, or else has one single node.",
 	Options: []verb.Option{
 		{Name: "mount", Arg: getopt.Required, Help: "Mount a volume on this folder: [VOLUME:]DIR[:OPTIONS]. Without a number it is the next volume."},
+		{Name: "key-file", Arg: getopt.Required, Help: "Open LUKS with this key before the mount, and close it afterwards: [VOLUME:]FILE. Without a number it is for all mounts."},
 		{Name: "address", Arg: getopt.Required, Help: "Move this IP address with the service: ADDRESS/LENGTH[@INTERFACE]."},
 		{Name: "unit", Arg: getopt.Required, Help: "Start this unit of systemd. Several units start in the order in which they are given."},
 		{Name: "shared", Arg: getopt.Required, Help: "Leave this enabled UNIT on all nodes, although a unit of the service wants it."},
@@ -122,6 +123,14 @@ func (c command) serviceOptions(j *service.Job, t verb.Local) (want *servicefile
 			j.Hosts = slices.DeleteFunc(j.Hosts, func(h string) bool { return h == host })
 		}
 		if err != nil {
+			return nil, fmt.Errorf("--%s: %w", p.Name, err)
+		}
+	}
+	for _, p := range c.Options { // A key may stand before its mount.
+		if p.Name != "key-file" {
+			continue
+		}
+		if err := service.AddKeyFile(s, p.Value); err != nil {
 			return nil, fmt.Errorf("--%s: %w", p.Name, err)
 		}
 	}

@@ -1,0 +1,110 @@
+package promoter
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"sync"
+	"time"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/proc/program"
+	"github.com/urbd/urbd/internal/service/servicefile"
+)
+
+// This file opens and closes the LUKS below a mount that has a key file. The link that systemd mounts then leads to the
+// mapping, so the unit's file and package evict need to know nothing of it.
+
+const (
+	cryptsetup     = "cryptsetup"
+	longestMapping = 127 // It is the limit of the device mapper for a name.
+)
+
+func mappingName(resource string, m servicefile.Mount) string {
+	return fmt.Sprintf("urbd-%s-%d", resource, m.Volume)
+}
+
+func mappingPath(resource string, m servicefile.Mount) string {
+	return "/dev/mapper/" + mappingName(resource, m)
+}
+
+// unlock returns the device that has the file system of a mount.
+func (w worker) unlock(ctx context.Context, m servicefile.Mount, d *control.Device) (string, error) {
+	if m.KeyFile == "" {
+		return Device(d), nil
+	}
+	mapping := mappingPath(w.resource, m)
+	if !isMissing(mapping) { // The service is restarted in place, or the promoter was.
+		return mapping, nil
+	}
+	// If cryptsetup were killed, its mapping could appear after the stop has looked for it.
+	return mapping, program.Run(context.WithoutCancel(ctx), cryptsetup, "open", "--type", "luks", "--key-file", m.KeyFile, Device(d), mappingName(w.resource, m))
+}
+
+// lock closes all mappings of the service. That also works after a forced demotion has taken the volume away.
+func (w worker) lock(ctx context.Context) (err error) {
+	for _, m := range w.service.Mounts {
+		if m.KeyFile != "" && !isMissing(mappingPath(w.resource, m)) {
+			err = errors.Join(err, program.Run(ctx, cryptsetup, "close", mappingName(w.resource, m)))
+		}
+	}
+	return err
+}
+
+// GoodDisk returns the path of a volume's lower disk if that is UpToDate, or "". It may only be read.
+func GoodDisk(d *control.Device) string {
+	if d == nil || d.Disk == nil || d.Info.DiskState != genl.UpToDate {
+		return ""
+	}
+	return d.Disk.BackingDev
+}
+
+// checkKey looks whether this node could open the LUKS of a mount.
+func (f *Fitness) checkKey(ctx context.Context, resource string, m servicefile.Mount, d *control.Device) {
+	_, missing := exec.LookPath(cryptsetup)
+	info, err := os.Stat(m.KeyFile)
+	switch {
+	case len(mappingName(resource, m)) > longestMapping:
+		f.bar("the device mapper takes no name as long as %s. Give the resource a shorter name", mappingName(resource, m))
+	case missing != nil:
+		f.bar("the program cryptsetup is missing. Install it on each node that may run the service")
+	case err != nil || !info.Mode().IsRegular() || info.Size() == 0:
+		f.bar("the key file %s is missing, empty or no regular file. Copy it to each node that may run the service", m.KeyFile)
+	case info.Mode()&0o077 != 0:
+		f.object("other users can read or change the key file %s. Run 'chmod 600 %[1]s' there", m.KeyFile)
+	case GoodDisk(d) == "":
+		f.remark("The key file %s cannot be tried here, because this node has no UpToDate disk.", m.KeyFile)
+	default:
+		if err := tryKey(ctx, keyTrial{m.KeyFile, GoodDisk(d), info.ModTime().UnixNano(), info.Size()}); err != nil {
+			f.object("the key file %s does not open LUKS on volume %d: %v. Copy the right key there, or run 'cryptsetup luksFormat' on a volume that is new", m.KeyFile, m.Volume, err)
+		}
+	}
+}
+
+// A keyTrial is one version of a key file, and the disk for which it is meant.
+type keyTrial struct {
+	file, disk    string
+	changed, size int64
+}
+
+// keyTrials has a func() error for each keyTrial. A trial may take seconds and a GiB of memory, so its result is kept.
+var keyTrials sync.Map
+
+// failedTrialLifetime is how soon a promoter notices that a key has been added to the volume.
+const failedTrialLifetime = time.Minute
+
+// tryKey reads the header on the lower disk, because a Secondary's volume cannot be opened.
+func tryKey(ctx context.Context, t keyTrial) error {
+	result, _ := keyTrials.LoadOrStore(t, sync.OnceValue(func() error {
+		// With locks cryptsetup would repair a header that a peer is just changing, and so write behind the daemon's back.
+		err := program.Run(ctx, cryptsetup, "open", "--test-passphrase", "--disable-locks", "--readonly", "--type", "luks", "--key-file", t.file, t.disk)
+		if err != nil {
+			time.AfterFunc(failedTrialLifetime, func() { keyTrials.Delete(t) })
+		}
+		return err
+	}))
+	return result.(func() error)()
+}
