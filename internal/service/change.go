@@ -53,7 +53,7 @@ func check(nodes []*node, want *servicefile.Service) error {
 	var refusals []error
 	for _, n := range nodes {
 		if want.HasKeyFile() && n.session.Level < release.Level06 {
-			return fmt.Errorf("%s runs urbd %v, which opens no LUKS. Upgrade it first", n.name, n.session.Level)
+			return fmt.Errorf("%s runs urbd %v, which opens no LUKS. Install this release there first", n.name, n.session.Level)
 		}
 		if err := n.ask(request{Step: stepCheck, Service: want}); err != nil {
 			return err

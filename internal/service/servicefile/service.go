@@ -118,7 +118,7 @@ func (s *Service) Check() error {
 			return err
 		}
 		if slices.ContainsFunc(s.Mounts, func(o Mount) bool { return strings.HasPrefix(m.KeyFile+"/", o.Dir+"/") }) {
-			return fmt.Errorf("the key file %s lies on a volume of the service: keep it on each node's own disk", m.KeyFile)
+			return fmt.Errorf("the key file %s lies on a volume of the service: choose a place on each node's own disk", m.KeyFile)
 		}
 		if slices.ContainsFunc(s.Mounts[:i], func(o Mount) bool { return o.Dir == m.Dir || o.Volume == m.Volume }) {
 			return fmt.Errorf("the folder %s or volume %d is named twice: give each once", m.Dir, m.Volume)

@@ -176,7 +176,7 @@ func TestPasswordOfAHandler(t *testing.T) {
 	}
 	argv0, _ := fakeTools(t, "")
 	stdout, stderr, code := run(argv0, "-c", conf, "-v", "pri-lost", "r0")
-	if code != 3 || strings.Contains(stdout+stderr, "s3cret") || !strings.Contains(stderr, "cat SECRET") {
+	if code != 3 || strings.Contains(stdout+stderr, "s3cret") || !strings.Contains(stderr, `cat\ SECRET`) {
 		t.Errorf("exit code %d\n%s\n%s", code, stdout, stderr)
 	}
 }
