@@ -120,7 +120,7 @@ func (p *plan) prepareStart(stderr io.Writer) {
 		s.whyNotAService = "a state holds no password. Put that in the place of " + shell.Blank
 	}
 	if p.spec.voters() == 2 {
-		s.whyNotAService = "it needs three nodes, or a single one. Add one, or a witness, with 'urbdadm apply'"
+		s.whyNotAService = "two nodes need a third vote for it. Add a node or a witness with 'urbdadm apply'"
 	}
 	for _, m := range p.members {
 		if _, err := m.ask(request{Step: stepService, Start: &startRequest{Service: s.usableService(), IsTrial: true}}); err != nil {

@@ -61,6 +61,7 @@ func TestForcedBesideALostWitness(t *testing.T) {
 
 // Both servers shut down in order, and only the former Secondary boots. The former Primary may go on without that one.
 func TestForcedAfterAShutdown(t *testing.T) {
+	t.Parallel()
 	all := machines(t, lab.Options{DiskMB: 16}, func(m *servicelab.Machine) { m.PutUnit("app.service", appUnit) })
 	alpha, beta := all[0], all[1]
 	all.WatchAddress(servicelab.Address)

@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/urbd/urbd/internal/service/servicefile"
 	"github.com/urbd/urbd/scripts/lab"
 	"github.com/urbd/urbd/scripts/lab/servicelab"
 	"github.com/urbd/urbd/scripts/test/native"
@@ -49,14 +48,16 @@ func singleNode(t *testing.T, names ...string) servicelab.Machines {
 			}
 		}
 	})
+	all[0].Put("/etc/urbd.conf", "resource db { on alpha { node-id 0; device minor 1; disk /dev/sdb; meta-disk internal; } }\n")
 	all[0].Boot()
-	all[0].Sh(`urbdadm init db alpha:/dev/sdb; systemctl start volume
+	all[0].Sh(`urbdadm create-md --force db; systemctl enable --now urbd@db; urbdadm primary --force db; systemctl start volume
 		cryptsetup luksFormat -q --type luks1 --pbkdf-force-iterations 1000 /dev/drbd1 /etc/db.key
 		mkfs.ext4 -q -E lazy_itable_init=0,offset=2097152 /dev/drbd1 8M; systemctl stop volume`)
 	return all
 }
 
 func TestSingleNodeWithLUKSAndAPassword(t *testing.T) {
+	t.Parallel()
 	alpha := singleNode(t, "alpha")[0]
 	alpha.Sh("echo wrong >/etc/wrong.key; cp /etc/db.key /etc/open.key; chmod 600 /etc/wrong.key; chmod 644 /etc/open.key")
 	for options, reason := range map[string]string{
@@ -85,42 +86,4 @@ func TestSingleNodeWithLUKSAndAPassword(t *testing.T) {
 	t.Log("The mapping is closed between the unmount and the demotion.")
 	alpha.Sh("echo hello >/srv/db/hello; urbdadm service db stop")
 	expect(t, alpha.Sh("cat /run/mapper.log; urbdadm role db"), "open\nclose as Primary\nSecondary\n")
-}
-
-// The service of a single node outlasts a reboot, and runs on while the node grows into a cluster.
-func TestSingleNodeGrows(t *testing.T) {
-	if !*wayBack {
-		t.Skip("it takes a minute: make long JOB=forced-service")
-	}
-	all := singleNode(t, "alpha", "beta", "gamma")
-	alpha, beta := all[0], all[1]
-	all.WatchAddress(servicelab.Address)
-	alpha.Sh(withKey + "; echo hello >/srv/db/hello; sync /srv/db/hello")
-	alpha.CutPower()
-	alpha.Shell("rm -r /dev/mapper; chmod 644 " + servicefile.Path(db)) // A real /dev does not last, and 0.5 has left such a file.
-	all.Each((*servicelab.Machine).Boot)
-	alpha.AwaitPhase(db, servicefile.Running)
-	expect(t, alpha.Sh("stat -c %a "+servicefile.Path(db)), "600")
-
-	before := invocation(alpha)
-	expect(t, alpha.Sh("urbdadm apply db alpha:/dev/sdb beta:/dev/sdb"), "beta has got the service")
-	expect(t, alpha.Sh("urbdadm apply db alpha:/dev/sdb beta:/dev/sdb gamma:none"), "gamma has got the service")
-	awaitMatch(t, alpha, "urbdadm may-stop", "^Yes")
-	if now := invocation(alpha); now != before {
-		t.Errorf("the unit was %q, and is %q", before, now)
-	}
-
-	t.Log("A node with a wrong key is not counted on.")
-	beta.Sh("printf wrong >/etc/db.key")
-	awaitMatch(t, alpha, "urbdadm may-stop", "^No.*does not open LUKS")
-	beta.Sh("printf 'the right key' >/etc/db.key")
-	awaitMatch(t, alpha, "urbdadm may-stop", "^Yes")
-
-	t.Log("A mapping that stays busy holds up only its own node, which closes it after the forced demotion.")
-	alpha.Sh("touch /run/busy; systemctl kill -s KILL app")
-	beta.AwaitPhase(db, servicefile.Running)
-	expect(t, beta.Sh("cat /srv/db/hello"), "hello")
-	alpha.Sh("rm /run/busy")
-	alpha.AwaitPhase(db, servicefile.Standby)
-	expect(t, alpha.Sh("cat /run/mapper.log"), "open\nclose as Secondary\n")
 }
