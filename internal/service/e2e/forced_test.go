@@ -13,6 +13,13 @@ import (
 
 var wayBack = flag.Bool("way-back", false, "run the slower stories of a service without a record")
 
+func needWayBack(t *testing.T) {
+	t.Helper()
+	if !*wayBack {
+		t.Skip("it takes up to a minute: make long JOB=forced-service")
+	}
+}
+
 const withAddress = "urbdadm service db --unit app --address " + servicelab.Address + "/24"
 
 // followAdviceToForce waits until health names the forced promotion, and carries it out.
@@ -26,9 +33,7 @@ func followAdviceToForce(t *testing.T, m *servicelab.Machine) {
 
 // The witness is away, the Primary dies, and a new witness takes the place of the old one.
 func TestForcedBesideALostWitness(t *testing.T) {
-	if !*wayBack {
-		t.Skip("it takes a minute: make long JOB=forced-service")
-	}
+	needWayBack(t)
 	native.NeedCell(t)
 	all := servicelab.Install(t, lab.New(t, lab.Options{Nodes: []string{"alpha", "beta", "gamma"}, DiskMB: 16}), "../../..")
 	alpha, beta, gamma := all[0], all[1], all[2]
@@ -61,7 +66,7 @@ func TestForcedBesideALostWitness(t *testing.T) {
 
 // Both servers shut down in order, and only the former Secondary boots. The former Primary may go on without that one.
 func TestForcedAfterAShutdown(t *testing.T) {
-	t.Parallel()
+	needWayBack(t)
 	all := machines(t, lab.Options{DiskMB: 16}, func(m *servicelab.Machine) { m.PutUnit("app.service", appUnit) })
 	alpha, beta := all[0], all[1]
 	all.WatchAddress(servicelab.Address)

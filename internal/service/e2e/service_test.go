@@ -269,6 +269,11 @@ func TestShortCut(t *testing.T) {
 	beta.AwaitPhase(db, servicefile.Running)
 	beta.Shutdown()
 	alpha.AwaitPhase(db, servicefile.Running)
+
+	t.Log("Only the node that was shut down first boots again.")
+	alpha.Shutdown()
+	beta.Boot()
+	followAdviceToForce(t, beta)
 }
 
 // BenchmarkFailOver cuts the power of the node that has an idle service. It reports the longest times until the next

@@ -57,7 +57,6 @@ func singleNode(t *testing.T, names ...string) servicelab.Machines {
 }
 
 func TestSingleNodeWithLUKSAndAPassword(t *testing.T) {
-	t.Parallel()
 	alpha := singleNode(t, "alpha")[0]
 	alpha.Sh("echo wrong >/etc/wrong.key; cp /etc/db.key /etc/open.key; chmod 600 /etc/wrong.key; chmod 644 /etc/open.key")
 	for options, reason := range map[string]string{
