@@ -107,6 +107,7 @@ func (e *Engine) event(kind replication.EventKind) *replication.Event {
 // because the effects are valid only until the next step.
 func (e *Engine) step() {
 	if e.starting {
+		e.ev.Sum = slices.Clone(e.ev.Sum) // The next digest overwrites e.scratch.
 		e.later = append(e.later, e.ev)
 		return
 	}

@@ -195,6 +195,24 @@ func TestAnOlderCopyLosesAlthoughItFits(t *testing.T) {
 	})
 }
 
+// One batch of answers ends several reads of the source. Each has to keep its own digest, or a range that differs passes for equal.
+func TestAResyncByChecksumsSkipsNoBlockInDoubt(t *testing.T) {
+	const size, request = 16 * mib, 128 << 10
+	c := native.New(t, native.Options{DiskMB: 20, Checksums: true, Net: "csums-alg sha256;"})
+	alpha, beta := c.Nodes[0], c.Nodes[1]
+	promote(t, alpha)
+	for at := int64(0); at < size; at += mib {
+		write(t, c, 0, at, bytes.Repeat([]byte{1}, mib))
+	}
+	var unanswered []int64 // These writes have reached only alpha.
+	for at := int64(0); at < size; at += 3 * request {
+		unanswered = append(unanswered, at)
+	}
+	cutPower(c, func() { put(t, alpha.Disk(0), rotten(1), unanswered...) })
+	up(t, c)
+	lab.SameData(t, alpha.Disk(0), beta.Disk(0), size)
+}
+
 func TestOneBadSectorStallsNoResync(t *testing.T) {
 	t.Run("power cut", func(t *testing.T) {
 		c, alpha, _ := storedPair(t, native.Options{Faults: true})
