@@ -24,7 +24,8 @@ const (
 // flushes, reads, and checks what it reads.
 type Load struct {
 	*model
-	Span int64 // If it is not 0, the load uses only so many bytes at the start of the volume.
+	Span  int64 // If it is not 0, the load uses only so many bytes at the start of the volume.
+	Guest Guest // It may be nil.
 
 	Done   atomic.Int64 // requests that were acknowledged
 	Failed atomic.Int64 // requests that got an I/O error
@@ -38,6 +39,22 @@ type Load struct {
 	lost    []reserved
 	stop    chan struct{}
 	all     sync.WaitGroup
+}
+
+// A Guest has some blocks of the volume to itself. The load leaves them alone, and lends its connection in place of such a
+// request.
+type Guest interface {
+	Owns(block int) bool
+	Visit(*Client)
+}
+
+func (l *Load) isGuests(at, n int) bool {
+	for i := at; i < at+n && l.Guest != nil; i++ {
+		if l.Guest.Owns(i) {
+			return true
+		}
+	}
+	return false
 }
 
 // reserved are blocks of a request whose node died with it: a peer may still do it, after what
@@ -165,6 +182,10 @@ func (l *Load) request(c *Client, r *rand.Rand, data []byte) (goesOn bool) {
 		n = 1
 	}
 	at := r.IntN(len(l.blocks) - n)
+	if l.isGuests(at, n) {
+		l.Guest.Visit(c)
+		return true
+	}
 	if !l.take(at, n) {
 		return true
 	}
@@ -275,6 +296,9 @@ func (l *Load) Holds(d *lab.Disk) error {
 	defer f.Close()
 	data := make([]byte, blockSize)
 	for i := range l.blocks {
+		if l.isGuests(i, 1) {
+			continue
+		}
 		if _, err := f.ReadAt(data, int64(i)*blockSize); err != nil {
 			return err
 		}

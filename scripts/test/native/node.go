@@ -27,7 +27,8 @@ type Node struct {
 	// takesOver is true from the start of a daemon that follows another, until AwaitTakeOver has seen it ready.
 	takesOver bool
 
-	rotten []int64 // The offsets of the blocks that the test has damaged.
+	rotten          []int64 // The offsets of the blocks that the test has damaged.
+	mismatchesTaken int     // TakeMismatches has read so many bytes of the log.
 
 	mu      sync.Mutex
 	news    chan struct{} // closed when events came

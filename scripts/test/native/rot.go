@@ -60,8 +60,18 @@ func (n *Node) BlockOnDisk(volume int, offset int64) []byte {
 
 // Mismatches returns how often the node's daemons have logged that a block has failed its checksum. It returns an error if
 // the test has never damaged such a block.
-func (n *Node) Mismatches() (count int, _ error) {
-	all := lab.Mismatches(n.daemon.Log())
+func (n *Node) Mismatches() (count int, _ error) { return n.mismatchesIn(n.daemon.Log()) }
+
+// TakeMismatches is Mismatches for the time since its last call. All damage has to be mended by now, and is forgotten.
+func (n *Node) TakeMismatches() (count int, err error) {
+	log := n.daemon.Log()
+	count, err = n.mismatchesIn(log[n.mismatchesTaken:])
+	n.mismatchesTaken, n.rotten = len(log), nil
+	return count, err
+}
+
+func (n *Node) mismatchesIn(log string) (count int, _ error) {
+	all := lab.Mismatches(log)
 	for _, m := range all {
 		if !slices.ContainsFunc(n.rotten, func(at int64) bool { return at < m.Offset+m.Bytes && m.Offset < at+blockSize }) {
 			return len(all), fmt.Errorf("%s: a false alarm, because nothing was damaged there: %s", n.Name, m.Line)

@@ -14,7 +14,7 @@ var jobs = []job{
 		commands:  []string{"go run ./scripts/test/fuzz -time $TIME -run $RUN"},
 	},
 	{
-		name: "storm", about: "real pairs and clusters while everything breaks; ONLY is pairs, clusters, planned, migrations, mistakes, sick, advice or known",
+		name: "storm", about: "real pairs and clusters while everything breaks; ONLY is pairs, clusters, planned, migrations, mistakes, sick, rot, advice or known",
 		variables: []variable{{"SECONDS", "600"}, {"SEED", ""}, {"ONLY", ""}, {"MISTAKE", ""}, {"KEEP", ""}, {"KNOWN", ""}},
 		commands: []string{storm + "URBD_STORM_ONLY=$ONLY URBD_STORM_MISTAKE=$MISTAKE URBD_STORM_KEEP=$KEEP URBD_STORM_KNOWN=$KNOWN " +
 			endlessTest + "-run ^TestStorm$ ./scripts/test/native/storm"},

@@ -22,6 +22,9 @@ func (s *storm) breakSomething() {
 	if s.dual {
 		weighted = append(weighted, s.twoPrimaries, s.twoPrimaries, s.twoPrimaries, s.twoPrimaries)
 	}
+	if s.isRotting {
+		weighted = append(weighted, s.killPrimary, s.powerPrimary, s.grow, s.killAtOnce, s.killAtOnce, s.powerAtOnce, s.powerAtOnce, s.powerAtOnce)
+	}
 	weighted[s.r.IntN(len(weighted))]()
 }
 
@@ -71,6 +74,11 @@ func (s *storm) hang() {
 
 // kill ends a daemon as a crash does.
 func (s *storm) kill(i int) (died bool) {
+	s.announce(killedDaemon, i)
+	return s.endDaemon(i)
+}
+
+func (s *storm) endDaemon(i int) (died bool) {
 	n := s.node(i)
 	if !n.Daemon().Running() {
 		return false
@@ -85,7 +93,12 @@ func (s *storm) kill(i int) (died bool) {
 
 // cutPower has the node's disk lose what was not flushed, and its memory.
 func (s *storm) cutPower(i int) {
-	if !s.kill(i) {
+	s.announce(powerCut, i)
+	s.endPower(i)
+}
+
+func (s *storm) endPower(i int) {
+	if !s.endDaemon(i) {
 		return
 	}
 	n := s.node(i)
@@ -131,6 +144,21 @@ func (s *storm) powerBoth() {
 	s.cutPower(1 - first)
 }
 
+func (s *storm) killAtOnce()  { s.atOnce(killedDaemon, func(i int) { s.endDaemon(i) }) }
+func (s *storm) powerAtOnce() { s.atOnce(powerCut, s.endPower) }
+
+// atOnce ends both nodes of a whole pair, and neither sees the other go.
+func (s *storm) atOnce(crash string, end func(int)) {
+	s.mend()
+	s.pause(20, 200)
+	s.announce(crash, 0, 1)
+	for _, n := range s.c.Nodes {
+		n.Daemon().Signal(syscall.SIGSTOP)
+	}
+	end(0)
+	end(1)
+}
+
 // spareLast takes care that a Primary loses its disk only while its peer has the data. Otherwise
 // the pair may lose writes that were not flushed, or need an operator. docs/internals/testing.md lists those
 // outcomes for the simulator. The storm can't tell them from defects, and would fail.
@@ -152,6 +180,7 @@ func (s *storm) badDisk() {
 	f := []fault.DiskFault{{Write: unix.EIO}, {Write: unix.ENOSPC}, {Read: unix.EIO}, {Flush: unix.EIO}, {Read: unix.EIO, Write: unix.EIO, Flush: unix.EIO}}[s.r.IntN(5)]
 	s.step("%s: disk %+v", s.node(i).Name, f)
 	s.bad = true
+	s.announce(failingDisk, i)
 	s.setDisk(i, f)
 }
 
@@ -205,7 +234,12 @@ func (s *storm) reconnect() {
 	s.try(i, "connect", native.Resource)
 }
 
-func (s *storm) invalidate() { s.try(s.secondary(), "invalidate", native.Resource) }
+// invalidate is left out beside rot, where it would be an order to destroy the only good copy.
+func (s *storm) invalidate() {
+	if !s.isRotting {
+		s.try(s.secondary(), "invalidate", native.Resource)
+	}
+}
 
 // swapRoles is a planned hand-over. Nothing else may be broken.
 func (s *storm) swapRoles() {

@@ -75,6 +75,7 @@ type cluster struct {
 	volumes  int
 	diskMB   int // The size of the first volume's lower disks.
 	ledger   *ledger
+	plot     *plot
 	round    int
 	part     string // The value of ONLY that plays these rounds again, if it is not "clusters".
 
@@ -105,6 +106,7 @@ func newCluster(t *testing.T, seed uint64, s setup, total tally) *cluster {
 	}
 	c := &cluster{t: t, seed: seed, setup: s, volumes: 1, diskMB: clusterDiskMB, usedIDs: s.disks + s.diskless, logs: logs, ledger: newLedger(), tally: tally{clustersLived: 1}}
 	t.Cleanup(func() { c.report(total) })
+	c.plot = newPlot(t, seed, true)
 	c.note("%v", s)
 	names := []string{"a", "b", "c", "d", "e", "f"}[:c.usedIDs+1] // The last machine is a spare.
 	nodes := native.New(t, native.Options{Nodes: names, Diskless: names, Spare: 1, DiskMB: clusterDiskMB, Faults: true, Down: true, Logs: logs})
@@ -172,25 +174,29 @@ func (c *cluster) play(breakThings func()) bool {
 	c.checkHealth(false)
 	var differing []int
 	if !c.t.Failed() && c.heal() {
+		c.judgeRot()
 		c.checkHealth(true)
 		c.checkPromise(false)
 		if differing = c.compare(); len(differing) == 0 && hasChecksums() {
 			c.checkSums()
 		}
 	}
+	c.plot.stop()
 	c.judgeMismatches()
 	c.checkNoSplitBrain()
 	c.verdict(differing)
 	return !c.t.Failed()
 }
 
-// strikeOrWork makes one round in four a round of planned work, and gives another one to a mistake.
+// strikeOrWork gives one round in five each to planned work, to a mistake, and to rot.
 func (c *cluster) strikeOrWork() {
-	switch rand.New(rand.NewPCG(uint64(c.round), c.seed)).IntN(4) {
+	switch rand.New(rand.NewPCG(uint64(c.round), c.seed)).IntN(5) {
 	case 0:
 		c.workAsPlanned()
 	case 1:
 		c.makeMistake()
+	case 2:
+		c.strikeBesideRot()
 	default:
 		c.strikeAtRandom()
 	}
@@ -220,15 +226,14 @@ func (c *cluster) strikeAtRandom() {
 	case 14, 15, 16:
 		c.staySick()
 		return
-	case 17, 18:
-		if hasChecksums() {
-			first.rot()
-			return
-		}
 	}
+	c.strikeTogether(r, slices.Concat(strikes, sequences))
+}
+
+// strikeTogether deals strikes of some kinds.
+func (c *cluster) strikeTogether(r *rand.Rand, kinds []func(*strike)) {
 	// Half of the rounds have only three kinds of strikes. A sequence that needs the same kind
 	// several times is far more likely there.
-	kinds := slices.Concat(strikes, sequences)
 	if r.IntN(2) == 0 {
 		kinds = []func(*strike){oneOf(r, kinds...), oneOf(r, kinds...), oneOf(r, kinds...)}
 	}

@@ -22,7 +22,9 @@
 //	mistake_test.go    the mistakes of an administrator
 //	wrongdisk_test.go  those of them that are about lower disks
 //	advice_test.go     an operator who knows only health, and the test of its OK
-//	rot_test.go        blocks that rot, in pairs too
+//	rot_test.go        blocks that rot at any moment, in pairs too
+//	rotjudge_test.go   what may become of them
+//	rotrounds_test.go  the rounds that have them
 //	image_test.go      copies of lower disks
 //	promoter_test.go   the promoter, and the service that it starts
 //	ledger_test.go     every write, and the judge of every read
@@ -36,6 +38,8 @@
 //   - A daemon dies, reports a split brain, or goes on refusing opens after a forced demotion, or a command or request
 //     hangs.
 //   - A block fails its checksum although the storm has not damaged it.
+//   - Rot is served or copied while a good copy is in reach, or is not mended. Rot that has an excuse ends neither as a
+//     finding nor as a saved block.
 //   - A record ends, unless a new volume ends that of its predecessor, or a whole cluster lacks the promise.
 //   - A fault stays, and 21 seconds pass without a write although most voters and a healthy current disk are left.
 //   - During planned work the service sees an error, loses its Primary or waits for more than 4 seconds, a handler runs

@@ -54,7 +54,7 @@ func (s *storm) checkHealth(repaired bool) {
 	s.t.Helper()
 	for _, n := range s.c.Nodes {
 		if err := healthSays(n, repaired, func(now *native.Status) bool {
-			return repaired && now.Synced() || !repaired && missesCopy(n.Name, now, nil)
+			return repaired && s.isInSync(now) || !repaired && missesCopy(n.Name, now, nil)
 		}); err != nil {
 			s.t.Fatal(err)
 		}

@@ -193,6 +193,7 @@ func (m *member) up() {
 }
 
 func (m *member) kill() {
+	m.cluster.announce(killedDaemon, m)
 	m.cluster.note("%s: kill -9", m.name)
 	m.Kill()
 }
@@ -214,6 +215,7 @@ func (m *member) pause(meanwhile func()) {
 // powerOff takes the power of some nodes at the same moment. No packet leaves them any more, not
 // even a reset, and their disks lose some of what was not flushed.
 func (c *cluster) powerOff(seed uint64, victims ...*member) {
+	c.announce(powerCut, victims...)
 	c.note("%v: the power fails", victims)
 	for _, m := range victims {
 		m.Cut()

@@ -46,7 +46,7 @@ func (s *storm) mend() {
 		s.stopLoad() // applications go before the resync, which takes long then
 	}
 	for _, n := range s.c.Nodes {
-		now, err := n.TryAwait(equalWithin, func(now *native.Status) bool { return now.Synced() || apart(now) })
+		now, err := n.TryAwait(equalWithin, func(now *native.Status) bool { return s.isInSync(now) || apart(now) })
 		if err == nil && apart(now) {
 			err = fmt.Errorf("%v", now)
 		}
@@ -88,7 +88,7 @@ func (s *storm) demoteIfWritesLost() {
 // becomeEqual tells whether both nodes are equal within a while.
 func (s *storm) becomeEqual(within time.Duration) bool {
 	for _, n := range s.c.Nodes {
-		if _, err := n.TryAwait(within, (*native.Status).Synced); err != nil {
+		if _, err := n.TryAwait(within, s.isInSync); err != nil {
 			return false
 		}
 	}

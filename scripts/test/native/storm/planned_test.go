@@ -37,6 +37,7 @@ func (s *storm) crashUpgrading() {
 		return
 	}
 	s.step("%s: upgrade, and kill -9 after %v", n.Name, after)
+	s.announce(killedDaemon, i)
 	heir := n.CrashUpgrading(after)
 	s.step("%s: another one took over: %v", n.Name, heir)
 	if i == s.primary { // its clients are connected, wait, or have lost it
@@ -60,6 +61,7 @@ func (s *storm) grow() {
 	}
 	asked, victim := s.r.IntN(2), s.r.IntN(6)
 	s.step("lower disks of %d MiB, resize on %s", s.size, s.node(asked).Name)
+	s.plot.meet(trouble{name: "a resize", nodes: s.c.Nodes})
 	resized := make(chan error, 1)
 	go func() {
 		_, err := s.node(asked).Try("urbdadm", "resize", native.Resource)
@@ -111,6 +113,7 @@ func (s *storm) loseOne() {
 	s.mend()
 	dies := s.r.IntN(2)
 	s.step("%s: kill -9", s.node(dies).Name)
+	s.announce(killedDaemon, dies)
 	s.node(dies).Kill()
 	s.node(dies).Run("sh", "-c", "rm -rf /run/urbd/*")
 	s.primary = 1 - dies

@@ -160,6 +160,7 @@ func (a *application) request(worker int, r *rand.Rand, data []byte) {
 	stripe := r.IntN(stripes/workers)*workers + worker
 	block := stripe*blocksPerStripe + r.IntN(stripeBlocks-count+1)
 	data = data[:count*blockSize]
+	a.node.cluster.plot.Visit(a.volume)
 	switch chance := r.IntN(100); {
 	case chance < 10:
 		a.flush()

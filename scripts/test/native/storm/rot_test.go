@@ -4,142 +4,318 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"os"
+	"slices"
+	"sync"
 	"time"
 
+	"github.com/urbd/urbd/replication/checksum"
+	"github.com/urbd/urbd/replication/md"
+	"github.com/urbd/urbd/replication/md/mdfile"
 	"github.com/urbd/urbd/scripts/lab"
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-// This file lets blocks rot below the daemons. A crash or a resize may lose checksums, so rot comes only after a scrub has
-// had all of them learnt, and is mended before the next such fault. A mismatch anywhere else is a false alarm.
-
-// hasChecksums reports whether the disks store checksums. Those of the short storm in make test are as DRBD makes them.
-func hasChecksums() bool { return os.Getenv("URBD_STORM") != "" }
+// This file lets blocks rot at any moment of a round, and watches where the rot goes. Those blocks are the plot. They lie in
+// extents of the load, which leaves them alone. They are written only between rounds, so their right data are always known.
 
 const (
-	blocksRotted    = "blocks that rotted"
-	mismatchesFound = "mismatches in the logs"
-	mostRotten      = 8 // in a round
+	plotExtents = 3
+	plotStart   = 769 // In each of those extents. No disk is sampled there for a file system's superblock.
+	plotWidth   = 24
+	probeBlock  = plotStart + plotWidth // It never rots. A write to it shows which disks are in reach.
+
+	rotEvery = 100 * time.Millisecond // So often the disks are watched, a block is read, and one may rot.
+	// questionPatience is how long a daemon waits for another copy. After that the other disk counts as silent.
+	questionPatience = 2 * time.Second
 )
 
-// scrubbed runs a whole scrub, and returns an error unless all copies are equal afterwards. It waits for one that a daemon
-// has begun by itself, which may cover only a part.
-func scrubbed(n *native.Node) (err error) {
-	until(lab.Scale(time.Minute), func() bool {
-		var out lab.Output
-		if out, err = n.Exec(10*time.Minute, "", "urbdadm", "scrub", native.Resource, "--restart"); err == nil && out.Status != 0 {
-			err = fmt.Errorf("%s: scrub ends with %d: %s%s", n.Name, out.Status, out.Stdout, out.Stderr)
+// plot is the blocks that may rot in a pair or a cluster.
+type plot struct {
+	t             lab.TB
+	isSynchronous bool // The protocol is C.
+	blocks        []*plotBlock
+	stop          func() // It ends the rot of a round.
+
+	reading  sync.Mutex // One application at a time reads the plot.
+	lastRead time.Time
+
+	mu           sync.Mutex
+	r            *rand.Rand
+	disks        []*native.Node // It is nil unless blocks are rotting.
+	begun        time.Time
+	hasCrashed   map[*native.Node]bool // In this round its disk has lost its sure checksums.
+	crashedApart map[*native.Node]bool // It did so while the disks were not in sync.
+	hasLostCache bool                  // A disk has lost its cache while a Primary lived on.
+}
+
+type plotBlock struct {
+	at        int64
+	want      []byte
+	isStored  bool // When the round began, a disk had stored the checksum of want.
+	isPartial bool // Its last write was of one sector.
+	rot       *rot // It rots at most once in a round.
+}
+
+func newPlot(t lab.TB, seed uint64, isSynchronous bool) *plot {
+	p := &plot{t: t, r: rand.New(rand.NewPCG(seed, 106)), isSynchronous: isSynchronous, stop: func() {}}
+	for i := range plotExtents * plotWidth {
+		p.blocks = append(p.blocks, &plotBlock{at: int64(i/plotWidth*blocksPerStripe+plotStart+i%plotWidth) * blockSize})
+	}
+	return p
+}
+
+// Owns implements native.Guest.
+func (p *plot) Owns(block int) bool {
+	return block/blocksPerStripe < plotExtents && block%blocksPerStripe >= plotStart && block%blocksPerStripe <= probeBlock
+}
+
+// writer writes to a volume with FUA, and then flushes it.
+type writer func(at int64, data []byte) error
+
+func (p *plot) random(bytes int) []byte {
+	data := make([]byte, bytes)
+	for i := range data {
+		data[i] = byte(p.r.Uint32())
+	}
+	return data
+}
+
+// fill writes all blocks, and has the disks store their checksums, as they do before an upgrade.
+func (p *plot) fill(disks []*native.Node, write writer) error {
+	for row := range slices.Chunk(p.blocks, plotWidth) {
+		data := p.random(plotWidth * blockSize)
+		for i, b := range row {
+			b.want = data[i*blockSize:][:blockSize]
 		}
-		return out.Status != 2
+		if err := write(row[0].at, data); err != nil {
+			return err
+		}
+	}
+	if err := p.awaitWritten(disks); err != nil {
+		return err
+	}
+	_, err := oneOf(p.r, disks...).TryUpgrade()
+	return err
+}
+
+// awaitWritten waits until all disks have the right data. Under protocol A an answer does not say so.
+func (p *plot) awaitWritten(disks []*native.Node) (err error) {
+	until(lab.Scale(stuckAfter), func() bool {
+		err = nil
+		for _, b := range p.blocks {
+			if wrong := b.wrongOn(disks); len(wrong) > 0 {
+				err = fmt.Errorf("%s lacks the answered write at offset %d", wrong[0].Name, b.at)
+			}
+		}
+		return err == nil
 	})
 	return err
 }
 
-// plantRot damages some of the given blocks that are not zero, each on one of the nodes. It returns what it has done.
-func plantRot(r *rand.Rand, nodes []*native.Node, drawBlock func() int) (planted []string) {
-	taken := map[int64]bool{}
-	for range 20 * mostRotten {
-		n, at := oneOf(r, nodes...), int64(drawBlock())*blockSize
-		if len(planted) == mostRotten || taken[at] || bytes.Equal(n.BlockOnDisk(0, at), zeroes) {
-			continue
-		}
-		if taken[at] = true; r.IntN(3) == 0 {
-			n.Overwrite(0, at, zeroes)
-		} else {
-			n.Rot(0, at+r.Int64N(blockSize))
-		}
-		planted = append(planted, fmt.Sprint(n.Name, ":", at))
-	}
-	return planted
+func (b *plotBlock) wrongOn(disks []*native.Node) []*native.Node {
+	return slices.DeleteFunc(slices.Clone(disks), func(n *native.Node) bool { return bytes.Equal(n.BlockOnDisk(0, b.at), b.want) })
 }
 
-// checkSums follows each round of a pair. It reads both disks, and in some rounds lets the load meet rot.
-func (s *storm) checkSums() {
-	s.t.Helper()
-	s.scrub()
-	if s.r.IntN(3) > 0 {
+// begin lets blocks rot until the round is judged. The disks are in sync. It first writes every fourth block, whole or in part.
+func (p *plot) begin(disks []*native.Node, write writer) error {
+	if p.blocks[0].want == nil {
+		if err := p.fill(disks, write); err != nil {
+			return err
+		}
+	}
+	for i, b := range p.blocks {
+		b.isStored = slices.ContainsFunc(disks, func(n *native.Node) bool { return p.storedSum(n, b.at) == checksum.Of(b.want) })
+		if i%4 == 0 {
+			b.isStored, b.isPartial = false, p.r.IntN(2) == 0
+		}
+	}
+	for row := range slices.Chunk(p.blocks, 4) { // The flushes also make the stored checksums durable.
+		b, data := row[0], p.random(blockSize)
+		if b.isPartial {
+			data = data[:512]
+		}
+		copy(b.want, data)
+		if err := write(b.at, data); err != nil {
+			return err
+		}
+	}
+	if err := p.awaitWritten(disks); err != nil {
+		return err
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.disks, p.begun, p.hasLostCache = disks, time.Now(), false
+	p.hasCrashed, p.crashedApart = map[*native.Node]bool{}, map[*native.Node]bool{}
+	stop, ended := make(chan struct{}), make(chan struct{})
+	p.stop = sync.OnceFunc(func() {
+		close(stop)
+		<-ended
+	})
+	p.t.Cleanup(p.stop)
+	go p.decay(stop, ended)
+	return nil
+}
+
+// storedSum returns the entry of a block in the page of checksums that a disk has stored. It does not ask the daemon.
+func (p *plot) storedSum(n *native.Node, at int64) checksum.Sum {
+	store, err := n.Disk(0).Store()
+	if err != nil {
+		p.t.Fatalf("%s: %v", n.Name, err)
+	}
+	defer store.Close()
+	size, sizeErr := store.Seek(0, io.SeekEnd)
+	meta, err := mdfile.Open(mdfile.Place{Device: store, Placement: md.Internal, Capacity: uint64(size)})
+	if err := errors.Join(sizeErr, err); err != nil {
+		p.t.Fatalf("%s: read the meta data: %v", n.Name, err)
+	}
+	area, _ := mdfile.SumsArea(md.V09, meta.Layout, mdfile.Needs{})
+	page := n.BlockOnDisk(0, int64(area.Start)+(1+at/checksum.PageBytes)*blockSize) // The plot lies in the first region.
+	return checksum.At(page, int(at%checksum.PageBytes/blockSize))
+}
+
+func (p *plot) decay(stop, ended chan struct{}) {
+	defer close(ended)
+	for {
+		select {
+		case <-stop:
+			return
+		case <-time.After(rotEvery):
+		}
+		p.mu.Lock()
+		if p.watch(); p.r.IntN(4) == 0 {
+			p.plant(oneOf(p.r, p.disks...))
+		}
+		p.mu.Unlock()
+	}
+}
+
+// plant may let a block of a disk rot. It writes past the disk's cache, so it flushes nothing, and no fault delays it.
+func (p *plot) plant(n *native.Node) {
+	b := oneOf(p.r, p.blocks...)
+	if b.rot != nil {
 		return
 	}
-	blocks := int(s.node(0).Figures(0).Size << 10 / blockSize)
-	planted := plantRot(s.r, s.c.Nodes, func() int { return s.r.IntN(blocks) })
-	s.step("blocks rot: %v", planted)
-	s.bad, s.rotted = false, s.rotted+len(planted)
-	s.startLoad()
-	s.pause(50, 1000)
-	oneOf(s.r, s.slowLine, s.laggingDisk, s.swapRoles)()
-	s.pause(50, 500)
-	s.mend()
-	s.stopLoad()
-	s.scrub()
-	s.compare()
-}
-
-func (s *storm) scrub() {
-	s.t.Helper()
-	err := scrubbed(s.node(s.primary))
-	s.mismatches = 0
-	for _, n := range s.c.Nodes {
-		count, falseAlarm := n.Mismatches()
-		s.mismatches, err = s.mismatches+count, errors.Join(err, falseAlarm)
+	x := &rot{on: n, data: make([]byte, blockSize), isRead: p.r.IntN(2) == 0, beside: map[string]bool{}}
+	if p.r.IntN(3) > 0 {
+		copy(x.data, b.want)
+		x.data[p.r.IntN(blockSize)] ^= 1
+	}
+	if b.isPartial && !b.isStored {
+		x.beside["a write of one sector"] = true
+	}
+	b.rot = x
+	x.note("it rots on %s (to zeroes: %v, checksum stored: %v)", n.Name, bytes.Equal(x.data, zeroes), b.isStored)
+	n.ExpectMismatches(b.at, blockSize)
+	store, err := os.OpenFile(n.Disk(0).Fault().Store(), os.O_WRONLY, 0)
+	if err == nil {
+		_, err = store.WriteAt(x.data, b.at)
+		err = errors.Join(err, store.Close())
 	}
 	if err != nil {
-		s.t.Fatal(err)
+		p.t.Errorf("%s: write to the lower disk: %v", n.Name, err)
 	}
 }
 
-// rot is a round in which the service meets rotten blocks, on one node after the other.
-func (s *strike) rot() {
-	s.quiet.Store(true)
-	err := errors.New("requests get no answer")
-	if until(healWithin, s.idle) {
-		err = scrubbed(s.victim.Node)
-	}
-	if err == nil {
-		var nodes []*native.Node
-		for _, m := range s.disks {
-			nodes = append(nodes, m.Node)
+// watch notes the rot that has reached another disk.
+func (p *plot) watch() {
+	for _, b := range p.blocks {
+		for _, n := range p.disks {
+			if x := b.rot; x != nil && n != x.on && !slices.Contains(x.copiedTo, n) && bytes.Equal(n.BlockOnDisk(0, b.at), x.data) {
+				x.copiedTo = append(x.copiedTo, n)
+				x.escape(copied, p.excuseFor(b), "to "+n.Name)
+				n.ExpectMismatches(b.at, blockSize)
+			}
 		}
-		recent := s.ledger.lastAnswered(2 * mostRotten) // The next service begins by reading such blocks.
-		planted := plantRot(s.r, nodes, func() int { return oneOf(s.r, recent...).block })
-		s.note("blocks rot: %v", planted)
-		for range planted {
-			s.count(blocksRotted)
-		}
-	}
-	s.quiet.Store(false)
-	if err == nil {
-		for range 2 {
-			s.serviceOn(oneOf(s.r, s.members...))
-			s.awaitWrites(noticeWithin)
-		}
-		err = scrubbed(s.victim.Node)
-	}
-	if err != nil {
-		s.fail("%v", err)
 	}
 }
 
-// checkSums follows each round of a cluster that has healed, and has all of its disks read.
-func (c *cluster) checkSums() {
-	c.quiet.Store(true) // A scrub gives way to the service.
-	defer c.quiet.Store(false)
-	if err := scrubbed(c.members[0].Node); err != nil {
-		c.fail("%v", err)
+// trouble is what is about to happen to some nodes.
+type trouble struct {
+	name       string
+	nodes      []*native.Node
+	losesSums  bool // Their disks are left with only the checksums that they have stored.
+	isApart    bool // The disks are not in sync.
+	losesCache bool // Their disks lose their caches, and a Primary lives on.
+}
+
+// meet lets some more blocks rot just before a trouble, and notes it for all that are rotten.
+func (p *plot) meet(t trouble) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.disks == nil {
+		return
+	}
+	if p.watch(); t.losesSums && !t.isApart {
+		p.hasLostCache = false
+		clear(p.crashedApart)
+	}
+	for _, n := range t.nodes {
+		if slices.Contains(p.disks, n) {
+			p.plant(n)
+			p.plant(n)
+			p.hasCrashed[n] = p.hasCrashed[n] || t.losesSums
+			p.crashedApart[n] = p.crashedApart[n] || t.losesSums && t.isApart
+			p.hasLostCache = p.hasLostCache || t.losesCache
+		}
+	}
+	for _, b := range p.blocks {
+		if x := b.rot; x != nil && bytes.Equal(x.on.BlockOnDisk(0, b.at), x.data) {
+			x.beside[t.name] = true
+			x.note("%s, on %s (disks apart: %v)", t.name, t.nodes[0].Name, t.isApart)
+		}
 	}
 }
 
-// judgeMismatches fails a round with a false alarm.
-func (c *cluster) judgeMismatches() {
-	all := 0
-	for _, m := range c.machines {
-		count, err := m.Mismatches()
-		if all += count; err != nil {
-			c.fail("%v", err)
-		}
+// Visit implements native.Guest. Now and then it reads a block that has rotted. Half of them are left to the resyncs.
+func (p *plot) Visit(volume *native.Client) {
+	if !p.reading.TryLock() {
+		return
 	}
-	for range all - c.counted(mismatchesFound) {
-		c.count(mismatchesFound)
+	defer p.reading.Unlock()
+	if time.Since(p.lastRead) < rotEvery {
+		return
 	}
+	p.lastRead = time.Now()
+	p.mu.Lock()
+	rotten := slices.DeleteFunc(slices.Clone(p.blocks), func(b *plotBlock) bool { return b.rot == nil || !b.rot.isRead })
+	if len(rotten) == 0 || p.disks == nil {
+		p.mu.Unlock()
+		return
+	}
+	b := oneOf(p.r, rotten...)
+	p.mu.Unlock()
+	p.read(volume, b)
+}
+
+// read judges what an application gets for a block that has rotted. The caller holds p.reading.
+func (p *plot) read(volume *native.Client, b *plotBlock) {
+	wasInReach := p.reachesGoodCopy(volume, b)
+	got, asked := make([]byte, blockSize), time.Now()
+	if err := volume.Do(native.Read, 0, b.at, got); err != nil || bytes.Equal(got, b.want) {
+		return // The load judges errors.
+	}
+	isInReach := wasInReach && time.Since(asked) < questionPatience && p.reachesGoodCopy(volume, b)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	excuse := p.excuseFor(b)
+	if !bytes.Equal(got, b.rot.data) {
+		excuse = noExcuse
+	} else if excuse == noExcuse && !isInReach && p.hasCrashed[b.rot.on] {
+		excuse = servedAlone
+	}
+	b.rot.escape(served, excuse, fmt.Sprintf("by a read at %s (a good copy in reach: %v)", clock(asked), isInReach))
+}
+
+// reachesGoodCopy reports whether a write gets to a disk that has the right data of a block.
+func (p *plot) reachesGoodCopy(volume *native.Client, b *plotBlock) bool {
+	probe := make([]byte, blockSize)
+	stamp(probe, uint64(time.Now().UnixNano()), probeBlock)
+	return volume.Do(native.Write, 0, probeBlock*blockSize, probe) == nil && until(rotEvery, func() bool {
+		return slices.ContainsFunc(p.disks, func(n *native.Node) bool {
+			return bytes.Equal(n.BlockOnDisk(0, probeBlock*blockSize), probe) && bytes.Equal(n.BlockOnDisk(0, b.at), b.want)
+		})
+	})
 }

@@ -23,7 +23,7 @@ const perPair = time.Minute
 // pairs and clusters get two fifths of the time each, and advice gets the rest, unless URBD_STORM_ONLY names one part.
 // With "planned" the clusters see only planned work, with "migrations" only live migrations, and with "mistakes" only
 // the mistakes of an administrator. With "advice" an operator mends them who knows only "urbdadm health".
-// With "sick" each round has one fault that stays.
+// With "sick" each round has one fault that stays, and with "rot" blocks rot in each round.
 // With "known" it plays the steps that are known to lose data where the nodes keep no record.
 func TestStorm(t *testing.T) {
 	text := os.Getenv("URBD_STORM")
@@ -49,6 +49,8 @@ func TestStorm(t *testing.T) {
 		stormClusters(t, seed, d, (*cluster).makeMistake)
 	case "sick":
 		stormClusters(t, seed, d, (*cluster).staySick)
+	case "rot":
+		stormClusters(t, seed, d, (*cluster).strikeBesideRot)
 	case "advice":
 		stormClusters(t, seed, d, (*cluster).neglectAndAdvise)
 	case "known":
@@ -58,26 +60,27 @@ func TestStorm(t *testing.T) {
 		t.Run("clusters", func(t *testing.T) { stormClusters(t, seed, d*2/5, (*cluster).strikeOrWork) })
 		t.Run("advice", func(t *testing.T) { stormClusters(t, seed, d/5, (*cluster).neglectAndAdvise) })
 	default:
-		t.Fatalf("ONLY=%s: say pairs, clusters, planned, migrations, mistakes, sick, advice or known", only)
+		t.Fatalf("ONLY=%s: say pairs, clusters, planned, migrations, mistakes, sick, rot, advice or known", only)
 	}
 }
 
 // stormPairs breaks one pair after the other. Each has a seed of its own, the one after that of
 // the pair before.
 func stormPairs(t *testing.T, seed uint64, d time.Duration) {
-	end := time.Now().Add(d)
+	end, total, first := time.Now().Add(d), tally{}, seed
 	for ok := true; ok && time.Now().Before(end); seed++ {
-		ok = t.Run(fmt.Sprint(seed), func(t *testing.T) { live(t, seed, min(perPair, time.Until(end))) })
+		ok = t.Run(fmt.Sprint(seed), func(t *testing.T) { live(t, seed, min(perPair, time.Until(end)), total) })
 	}
+	t.Logf("seeds %d to %d:%v", first, seed-1, total)
 }
 
 // live is the storm of one pair.
-func live(t *testing.T, seed uint64, d time.Duration) {
+func live(t *testing.T, seed uint64, d time.Duration, total tally) {
 	logs, err := filepath.Abs(filepath.Join("../../../../out/storm", fmt.Sprint(seed)))
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &storm{t: t, r: rand.New(rand.NewPCG(seed, 0)), seed: seed, logs: logs, begin: time.Now(), known: os.Getenv("URBD_STORM_KNOWN") != ""}
+	s := &storm{t: t, r: rand.New(rand.NewPCG(seed, 0)), seed: seed, logs: logs, begin: time.Now(), tally: total, known: os.Getenv("URBD_STORM_KNOWN") != ""}
 	t.Cleanup(s.report)
 	s.protocol = s.pick("C", "C", "A", "B")
 	o := native.Options{Faults: true, Protocol: s.protocol, DiskMB: 1 << (4 + s.r.IntN(3)), Logs: logs, Checksums: hasChecksums(),
@@ -85,7 +88,10 @@ func live(t *testing.T, seed uint64, d time.Duration) {
 	s.dual = s.protocol == "C" && s.r.IntN(3) == 0
 	o.Dual, s.size = s.dual, o.DiskMB
 	s.step("protocol %s, two Primaries %v, %d MiB, net { %s } disk { %s }", o.Protocol, s.dual, o.DiskMB, o.Net, o.Disk)
-	s.c = native.New(t, o)
+	s.c, s.plot = native.New(t, o), newPlot(t, seed, s.protocol == "C")
+	if hasChecksums() {
+		s.l.Guest = s.plot
+	}
 	t.Cleanup(func() {
 		if t.Failed() {
 			s.generations()
@@ -95,8 +101,8 @@ func live(t *testing.T, seed uint64, d time.Duration) {
 	for end := s.begin.Add(d); time.Now().Before(end); {
 		s.round()
 	}
-	t.Logf("protocol %s, two Primaries %v: %d rounds, %d requests, %d of them failed, %d rotten blocks, %d mismatches, in %v",
-		s.protocol, s.dual, s.rounds, s.requests+s.errors, s.errors, s.rotted, s.mismatches, time.Since(s.begin).Round(time.Second))
+	t.Logf("protocol %s, two Primaries %v: %d rounds, %d requests, %d of them failed, in %v",
+		s.protocol, s.dual, s.rounds, s.requests+s.errors, s.errors, time.Since(s.begin).Round(time.Second))
 }
 
 // storm is a pair and what happens to it.
@@ -108,19 +114,21 @@ type storm struct {
 	logs  string
 	begin time.Time
 
-	l                  native.Load
-	primary            int
-	rounds             int
-	requests           int64
-	errors             int64
-	rotted, mismatches int
-	steps              []string
-	protocol           string
-	dual               bool    // both nodes may be Primary
-	size               int     // of the lower disks, MiB
-	known              bool    // A Primary may lose its disk at any time; see spareLast.
-	bad                bool    // some disk failed in this round: the load may have got errors
-	failing            [2]bool // the disk of a node does now
+	l         native.Load
+	primary   int
+	rounds    int
+	requests  int64
+	errors    int64
+	plot      *plot
+	isRotting bool  // Blocks rot in this round.
+	tally     tally // of all pairs
+	steps     []string
+	protocol  string
+	dual      bool    // both nodes may be Primary
+	size      int     // of the lower disks, MiB
+	known     bool    // A Primary may lose its disk at any time; see spareLast.
+	bad       bool    // some disk failed in this round: the load may have got errors
+	failing   [2]bool // the disk of a node does now
 }
 
 func (s *storm) pick(of ...string) string { return of[s.r.IntN(len(of))] }
@@ -163,6 +171,8 @@ func (s *storm) round() {
 	s.rounds++
 	s.bad = false
 	s.step("round %d: %s is Primary", s.rounds, s.node(s.primary).Name)
+	s.tally[roundsPlayed]++
+	s.beginRot()
 	s.startLoad()
 	s.pause(20, 200)
 	for range 1 + s.r.IntN(4) {
@@ -171,6 +181,7 @@ func (s *storm) round() {
 	}
 	s.checkHealth(false)
 	s.mend()
+	s.judgeRot()
 	s.compare()
 	s.checkHealth(true)
 	if hasChecksums() {

@@ -83,6 +83,21 @@ func (s *strike) crash() {
 	})
 }
 
+// crashAll kills all daemons at the same moment.
+func (s *strike) crashAll() {
+	s.withDaemons(s.members, func(victims []*member) {
+		s.announce(killedDaemon, victims...)
+		s.note("%v: kill -9", victims)
+		for _, m := range victims {
+			m.Daemon().Signal(unix.SIGKILL)
+		}
+		for _, m := range victims {
+			m.Daemon().Wait(time.Minute)
+			m.boot()
+		}
+	})
+}
+
 func (s *strike) powerOne() { s.power(s.victim) }
 func (s *strike) powerTwo() { s.power(s.victim, s.other) }
 func (s *strike) powerAll() { s.power(s.members...) }
@@ -184,6 +199,7 @@ func (s *strike) detach() {
 func (s *strike) failDisk() {
 	m := s.diskVictim()
 	m.owe("attach")
+	s.announce(failingDisk, m)
 	m.setDisk(oneOf(s.r, fault.DiskFault{Write: unix.EIO}, fault.DiskFault{Read: unix.EIO}, fault.DiskFault{Flush: unix.EIO},
 		fault.DiskFault{Read: unix.EIO, Write: unix.EIO, Flush: unix.EIO}))
 	s.last()

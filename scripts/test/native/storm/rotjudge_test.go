@@ -1,0 +1,274 @@
+package storm
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/health"
+	"github.com/urbd/urbd/scripts/lab"
+	"github.com/urbd/urbd/scripts/test/native"
+)
+
+// This file judges and counts what has become of each block that has rotted in a round.
+
+// These are the ways in which rot gets out, and the ends that it may have.
+const (
+	served = "served"
+	copied = "copied"
+
+	mended    = "mended"
+	asFinding = "a finding"
+	asSaved   = "a saved block"
+)
+
+// An excuse is why a daemon could not tell rot from a write. Rot that has one still has to end as a finding, or as a block
+// that the resync has saved.
+type excuse string
+
+const (
+	noExcuse     excuse = "WITHOUT an excuse"
+	writtenSince excuse = "written since its checksum was stored"
+
+	// In these cases a daemon knows of no good copy, because the other one may lack an answered write, or is out of reach.
+	// docs/internals/checksums.md has the rules.
+	afterAsyncCrash excuse = "no good copy after a crash under protocol A or B"
+	afterCrashApart excuse = "no good copy after a crash while the disks were not in sync"
+	afterLostCache  excuse = "no good copy after a crash beside a lost cache"
+	servedAlone     excuse = "no good copy in reach of a read"
+)
+
+// rot is what has happened to a block since it has rotted.
+type rot struct {
+	on       *native.Node
+	data     []byte
+	isRead   bool
+	beside   map[string]bool // The troubles that it has met.
+	copiedTo []*native.Node
+	escapes  map[string]excuse // By served and copied.
+	story    []string
+}
+
+func (x *rot) note(format string, args ...any) {
+	x.story = append(x.story, clock(time.Now())+" "+fmt.Sprintf(format, args...))
+}
+
+// escape keeps the first excuse for each way. Once rot has been copied, it is served from any disk.
+func (x *rot) escape(way string, why excuse, how string) {
+	if x.escapes == nil {
+		x.escapes = map[string]excuse{}
+	}
+	if before, has := x.escapes[way]; !has || why == noExcuse && before != noExcuse {
+		x.escapes[way] = why
+		x.note("it is %s %s: %s", way, how, why)
+	}
+}
+
+// excuseFor returns the excuse that a rotten block has at present.
+func (p *plot) excuseFor(b *plotBlock) excuse {
+	x := b.rot
+	switch why, wasCopied := x.escapes[copied]; {
+	case wasCopied:
+		return why
+	case x.escapes[served] == servedAlone: // An application must not find it changed afterwards.
+		return servedAlone
+	case !b.isStored && (b.isPartial || p.hasCrashed[x.on]):
+		return writtenSince
+	case !p.hasCrashed[x.on]:
+	case !p.isSynchronous:
+		return afterAsyncCrash
+	case p.crashedApart[x.on]:
+		return afterCrashApart
+	case p.hasLostCache:
+		return afterLostCache
+	}
+	return noExcuse
+}
+
+// verdict returns an error if the rot may not have had this end.
+func (x *rot) verdict(end string, present excuse) error {
+	for way, why := range x.escapes {
+		if why == noExcuse {
+			return fmt.Errorf("it was %s while a good copy was in reach", way)
+		}
+	}
+	if end == asFinding && present == noExcuse {
+		return errors.New("it has not been mended, although its checksum was stored")
+	}
+	return nil
+}
+
+// judge ends the rot of a round in which the disks are in sync again, and no load runs. It leaves the plot whole.
+func (p *plot) judge(primary *native.Node, minor int, write writer, counts tally) error {
+	p.stop()
+	p.reading.Lock()
+	defer p.reading.Unlock()
+	disks := p.disks
+	if disks == nil {
+		return nil
+	}
+	volume, err := native.Dial(primary.Socket(minor))
+	if err != nil {
+		return err
+	}
+	wrongBefore := 0
+	for _, b := range p.blocks {
+		if wrongBefore += min(1, len(b.wrongOn(disks))); b.rot != nil && b.rot.isRead {
+			p.read(volume, b)
+		}
+	}
+	_ = volume.Close() // It has only read.
+	scrub, err := scrubOn(primary)
+	if err != nil {
+		return err
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.watch()
+	p.disks = nil
+	var all []error
+	var spoiled []*plotBlock
+	differing := 0
+	for _, b := range p.blocks {
+		wrong := b.wrongOn(disks)
+		if len(wrong) > 0 {
+			spoiled = append(spoiled, b)
+		}
+		if len(wrong) > 0 && len(wrong) < len(disks) {
+			differing++
+		}
+		if err := p.judgeBlock(b, wrong, len(disks), counts); err != nil {
+			all = append(all, fmt.Errorf("the block at offset %d: %w", b.at, err))
+		}
+		b.rot = nil
+	}
+	if int(scrub.Left) != differing || int(scrub.Mended) > wrongBefore {
+		all = append(all, fmt.Errorf("%d blocks were rotten and %d still differ, but the scrub says %+v", wrongBefore, differing, scrub))
+		for _, left := range scrub.Blocks {
+			for _, n := range disks {
+				all = append(all, fmt.Errorf("%s has %x... at offset %d", n.Name, n.BlockOnDisk(0, int64(left.Offset))[:24], left.Offset))
+			}
+		}
+	}
+	for _, b := range spoiled {
+		b.want, b.isPartial = p.random(blockSize), false
+		all = append(all, write(b.at, b.want))
+	}
+	if len(spoiled) > 0 {
+		all = append(all, scrubbed(primary)) // That ends the finding of the last one.
+	}
+	return errors.Join(all...)
+}
+
+// judgeBlock counts a block. wrong are the disks that do not have its data after a scrub.
+func (p *plot) judgeBlock(b *plotBlock, wrong []*native.Node, disks int, counts tally) (err error) {
+	x := b.rot
+	if x == nil {
+		if len(wrong) > 0 {
+			return fmt.Errorf("it has changed on %s, and has not rotted", wrong[0].Name)
+		}
+		return nil
+	}
+	end, why := mended, p.excuseFor(b)
+	switch {
+	case len(wrong) == disks:
+		end = asSaved
+		if !slices.ContainsFunc(x.copiedTo, func(n *native.Node) bool { return p.hasSaved(n, b.want) }) {
+			err = errors.New("no disk has its data, and health names no saved copy")
+		}
+	case len(wrong) > 0:
+		end = asFinding
+		if !until(lab.Scale(healthWithin), func() bool { return warnsOfDifference(wrong[0]) }) {
+			err = fmt.Errorf("its copies differ, and health on %s does not warn", wrong[0].Name)
+		}
+	case x.escapes[served] == writtenSince && disks == 2: // Two other disks would learn the checksum from each other, and mend it.
+		end = asSaved
+		if !p.hasSaved(x.on, x.data) {
+			err = errors.New("it was served and then overwritten, and health names no saved copy")
+		}
+	}
+	counts["rot: blocks that rotted"]++
+	for name := range x.beside {
+		counts["rot: rotten beside "+name]++
+	}
+	if end == mended {
+		counts["rot: mended"]++
+	} else {
+		counts[fmt.Sprintf("rot: ended as %s, %s", end, why)]++
+	}
+	for _, way := range []string{served, copied} {
+		counts[fmt.Sprintf("rot: %s, %s", way, noExcuse)] += 0
+		if why, has := x.escapes[way]; has {
+			counts[fmt.Sprintf("rot: %s, %s", way, why)]++
+		}
+	}
+	if err = errors.Join(err, x.verdict(end, why)); err != nil {
+		return fmt.Errorf("%w\n  %s\n  its end: %s", err, strings.Join(x.story, "\n  "), end)
+	}
+	return nil
+}
+
+func warnsOfDifference(n *native.Node) bool {
+	report, _, err := n.Health()
+	return err == nil && slices.ContainsFunc(report.Resources[0].Findings, func(f health.Finding) bool { return f.Kind == health.BlocksDiffer })
+}
+
+// hasSaved reports whether a resync of this round has saved a block on a node, and health says so.
+func (p *plot) hasSaved(n *native.Node, block []byte) bool {
+	hasData := func(path string) bool {
+		info, statErr := os.Stat(path)
+		data, err := os.ReadFile(path)
+		return statErr == nil && err == nil && info.ModTime().After(p.begun) && bytes.Contains(data, block)
+	}
+	return until(lab.Scale(healthWithin), func() bool {
+		files, _ := filepath.Glob(n.Root("/var/lib/urbd/scrub/" + native.Resource + "/resyncs/*.blocks"))
+		_, text, _ := n.Health()
+		return slices.ContainsFunc(files, hasData) && strings.Contains(text, "The old copies are saved")
+	})
+}
+
+// scrubOn runs a whole scrub. It waits for one that a daemon has begun by itself, which may cover only a part.
+func scrubOn(n *native.Node) (_ *control.Scrub, err error) {
+	var out lab.Output
+	until(lab.Scale(time.Minute), func() bool {
+		out, err = n.Exec(10*time.Minute, "", "urbdadm", "scrub", native.Resource, "--restart")
+		return out.Status != 2
+	})
+	if err != nil || out.Status > 1 {
+		return nil, errors.Join(err, fmt.Errorf("%s: scrub ends with %d: %s%s", n.Name, out.Status, out.Stdout, out.Stderr))
+	}
+	var all map[string]control.Scrubs
+	if out, err = n.Exec(time.Minute, "", "urbdadm", "scrub", native.Resource, "--status", "--json"); err == nil {
+		err = json.Unmarshal([]byte(out.Stdout), &all)
+	}
+	if err != nil || all[native.Resource].Complete == nil {
+		return nil, errors.Join(err, fmt.Errorf("%s knows no complete scrub: %s%s", n.Name, out.Stdout, out.Stderr))
+	}
+	return all[native.Resource].Complete, nil
+}
+
+// scrubbed returns an error unless a whole scrub leaves all copies equal.
+func scrubbed(n *native.Node) error {
+	scrub, err := scrubOn(n)
+	if err == nil && scrub.Left > 0 {
+		err = fmt.Errorf("%s: a scrub leaves blocks that differ: %+v", n.Name, scrub)
+	}
+	return err
+}
+
+// falseAlarms returns an error if a node has logged a mismatch of a block that has not rotted there since the last call.
+func falseAlarms(nodes []*native.Node, counts tally) (all error) {
+	for _, n := range nodes {
+		count, err := n.TakeMismatches()
+		counts["rot: mismatches in the logs"] += count
+		all = errors.Join(all, err)
+	}
+	return all
+}
