@@ -143,8 +143,9 @@ const damagedAt = (stripes + 1) * blocksPerStripe * blockSize
 // has to keep its version. A write to the block ends the difference.
 func (s *strike) rebootAfterVerify() bool {
 	m, damage := s.diskVictim(), filledWith(0xda)
+	at := damagedAt + int64(s.round)*blockSize // It was never written, so no checksum decides, and nothing mends it.
 	s.note("%s: a block of the lower disk is damaged", m.name)
-	m.writeBehindDaemon(damage, damagedAt)
+	m.writeBehindDaemon(damage, at)
 	for _, peer := range s.disks {
 		if peer != m && !s.verifyFinds(m, peer) {
 			return true
@@ -162,14 +163,14 @@ func (s *strike) rebootAfterVerify() bool {
 			return true
 		}
 		for _, disk := range s.disks {
-			if isDamaged := bytes.Equal(disk.image().block(damagedAt/blockSize), damage); isDamaged != (disk == m) {
+			if isDamaged := bytes.Equal(disk.image().block(int(at/blockSize)), damage); isDamaged != (disk == m) {
 				s.fail("a verify has found a damaged block on %s, and the reboot of %s has overwritten it on %s", m.name, rebooted.name, disk.name)
 				return true
 			}
 		}
 	}
 	s.note("the block is written anew")
-	if !until(lab.Scale(stuckAfter), func() bool { return s.zeroBesideService(damagedAt) == nil }) {
+	if !until(lab.Scale(stuckAfter), func() bool { return s.zeroBesideService(at) == nil }) {
 		s.fail("the damaged block cannot be written:%s", s.picture())
 	}
 	s.awaitWrites(noticeWithin)
@@ -209,8 +210,7 @@ func (m *member) writeBehindDaemon(data []byte, offset int64) {
 	}
 }
 
-// zeroBesideService zeroes a block that the load does not use, on the node that runs the service. That gives the block no
-// checksum, so only a verify finds its next damage.
+// zeroBesideService zeroes a block that the load does not use, on the node that runs the service.
 func (c *cluster) zeroBesideService(offset int64) error {
 	a := c.runningService()
 	if a == nil {
