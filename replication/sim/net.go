@@ -244,6 +244,7 @@ func (n *Node) send(o *replication.Outbound) {
 	}
 	n.w.Cover[n.w.names.sent(o.Packet.Code)]++
 	p.note(0, &o.Packet)
+	n.followOffer(&o.Packet, p.node)
 	s := &e.out[streamIndex(o.Stream)]
 	s.release()
 	if at := o.At - n.skew; at > n.w.now {

@@ -28,6 +28,7 @@ func (n *Node) restore(all images) {
 	n.wasSetBack = true
 	for d, image := range all {
 		d.now, d.stable, d.cache = image.clone(), image.clone(), nil
+		d.ledger.isStored = false // The image has the checksums of its own time, and may have its region open.
 	}
 }
 

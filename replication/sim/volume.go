@@ -27,6 +27,8 @@ type Volume struct {
 	forgotten          bool // A daemon has ended since metaFailed was set, and left no note for the next one.
 	buriedOne          bool // The last new-current-uuid moved a bitmap UUID into the history.
 
+	offered []unit.Sector // The blocks that it has offered to the source of a resync (offers.go).
+
 	n           *Node
 	num         uint16
 	disk        *Disk
