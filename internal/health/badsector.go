@@ -175,7 +175,7 @@ func (j *judge) unreadableInScrub(v *volume) {
 	f.Doing, f.Risk = "This finding stays until the next scrub, even if the block has been written since.", "That block has fewer copies than the others."
 	if b.IsLost {
 		f.Risk = riskOfLostBlock
-		f.Advise(j.stepsToGiveUp(v, b.Offset, b.Rotten != 0))
+		f.Advise(fmt.Sprintf("If the block has been written since, 'urbdadm scrub %s' ends this finding. Otherwise: %s", v.resource, j.stepsToGiveUp(v, b.Offset, b.Rotten != 0)))
 	} else {
 		j.adviseScrubThatWrites(&f, "A scrub mends the block.", j.adm("scrub", v.resource))
 	}

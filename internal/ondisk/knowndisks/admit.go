@@ -66,7 +66,7 @@ const (
 	OtherDisk    Kind = iota // The volume had another disk.
 	Anothers                 // The disk belongs to another volume, whose data a resync would destroy.
 	Written                  // Something else has written to the volume's disk.
-	MaybeWritten             // The volume's disk has probably been mounted directly.
+	MaybeWritten             // The volume's disk has probably been mounted directly. The administrator may know better.
 	DamagedNote              // It is not known which disk the volume had, or whose disk this is.
 )
 
@@ -126,7 +126,7 @@ func (b *Book) Admit(c *Candidate) (*Admission, error) {
 		if known == nil && isAccepted { // The disk has no identity, and has lost its stamp.
 			known = own
 		}
-		if err := j.checkSamples(known); err != nil {
+		if err := j.checkSamples(known, isAccepted); err != nil {
 			return nil, err
 		}
 	}

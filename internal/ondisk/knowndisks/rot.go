@@ -16,12 +16,9 @@ type extent struct{ from, end uint64 }
 // superblocks are the blocks behind a head of which a mount may change only one: that of most file systems, of JFS, and of Btrfs.
 var superblocks = []uint64{0, 32 << 10, 64 << 10}
 
-// isRot reports whether all changed samples are explained by one block that no mount would have written.
+// isRot reports whether all changed samples are explained by one block that no mount would have written. The disk has checksums.
 func (j *judge) isRot(changed []extent) bool {
 	sums := j.MetaData.StoredSums()
-	if sums == nil || j.external() {
-		return false
-	}
 	var all []uint64
 	for _, e := range changed {
 		misfits, ok := j.misfitsIn(sums, e)

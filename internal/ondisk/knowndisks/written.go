@@ -16,9 +16,9 @@ func (j *judge) hasFinalSamples(n *note) bool {
 		n.Contents.Use == useOf(j.MetaData)
 }
 
-// checkSamples refuses a disk whose samples have changed. accept-disk does not overrule that, because the
-// disk is then known to differ from its peers.
-func (j *judge) checkSamples(n *note) error {
+// checkSamples refuses a disk whose samples have changed. accept-disk overrules that only for a disk with checksums, whose
+// changed blocks are then mended like rot. Any other disk would go on differing from its peers.
+func (j *judge) checkSamples(n *note, isAccepted bool) error {
 	if j.MetaData.Super.CurrentUUID&^1 == md.JustCreated {
 		return nil // The disk is no copy of anything yet, so it may be given its first data directly.
 	}
@@ -33,11 +33,16 @@ func (j *judge) checkSamples(n *note) error {
 			}
 		}
 	}
-	if len(changed) == 0 || j.isRot(changed) {
+	hasSums := j.MetaData.StoredSums() != nil && !j.external()
+	if len(changed) == 0 || hasSums && (isAccepted || j.isRot(changed)) {
 		return nil
 	}
-	return &Refusal{Volume: j.Volume, Kind: Written,
+	refusal := &Refusal{Volume: j.Volume, Kind: Written,
 		Why: fmt.Sprintf("%s has been written to since %v let it go, as by a direct mount, so it differs from the other disks", j.Path, j.Volume)}
+	if hasSums {
+		refusal.Kind, refusal.Why = MaybeWritten, refusal.Why+". Blocks that have rotted look the same, and a scrub mends those once the disk is accepted"
+	}
+	return refusal
 }
 
 // checkMounts refuses a disk without samples that has probably been mounted directly.

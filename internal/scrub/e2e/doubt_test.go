@@ -418,3 +418,23 @@ func TestOneRottenBlockIsNoDirectWrite(t *testing.T) {
 	alpha.Run("urbdadm", "up", r0)
 	awaitFinding(t, alpha, health.DiskErrors, "Rotten blocks that were mended: 1.")
 }
+
+// Both disks are refused, because each has rot where a mount would write. Every block still has a good copy.
+func TestAnAcceptedDiskHasItsRotMended(t *testing.T) {
+	c, alpha, beta := storedPair(t, native.Options{})
+	down(c)
+	put(t, alpha.Disk(0), rotten(1), 0, 100*block)
+	put(t, beta.Disk(0), rotten(2), 16*block)
+	for _, n := range c.Nodes {
+		if said := n.Fails("urbdadm", "up", r0).Stderr; !strings.Contains(said, "urbdadm accept-disk r0/0") {
+			t.Fatalf("up says on %s: %s", n.Name, said)
+		}
+		n.Run("urbdadm", "accept-disk", r0)
+	}
+	up(t, c)
+	serves(t, c, 0, 0, pattern(0, block))
+	scrub(t, alpha, r0, 0)
+	for _, at := range []int64{0, 16 * block, 100 * block} {
+		awaitOnAllDisks(t, c, at, pattern(at, block))
+	}
+}
