@@ -46,6 +46,8 @@ type Options struct {
 	Keep    *Keep // If it is not nil, it is the folder's rule from now on.
 	Force   bool  // The folder takes the state though that is older than its newest, or of another volume.
 	AnyDate bool  // The folder takes the state though its newest has a later date.
+	// Origin names the state from which the resource has started anew. The folder takes the next state if that is its newest.
+	Origin string
 
 	// No folder is begun where an earlier backup has had one, unless Anew is true.
 	FolderID string // If it is not empty, it is the ID that the folder had.

@@ -63,7 +63,7 @@ func (o *Options) pass(ctx context.Context, w writer, v view.Source, step Step, 
 	if !info.HasQuorum {
 		return fmt.Errorf("%w: it has no quorum, so its data may be old. Run the backup on a node that has quorum", ErrNotFit)
 	}
-	q := folder.Request{Keep: o.Keep, Force: o.Force, AnyDate: o.AnyDate, Attachments: o.Attachments, IsSecondPass: step == CatchingUp,
+	q := folder.Request{Keep: o.Keep, Force: o.Force, AnyDate: o.AnyDate, Origin: o.Origin, Attachments: o.Attachments, IsSecondPass: step == CatchingUp,
 		Resource: o.Resource, Node: o.Node, Time: info.Time.UTC(), Mark: info.Mark, FormerNames: kept.FormerNames(folders.VarLib, o.Resource)}
 	s := &sender{w: w, from: v, progress: o.progressOf(step), result: r}
 	for _, volume := range v.Volumes() {

@@ -28,6 +28,8 @@ type Request struct {
 	Force   bool  `json:"force"`             // The state is taken though it is older, or of another volume.
 	AnyDate bool  `json:"anyDate,omitempty"` // The state is taken though the newest one has a later date.
 
+	Origin string `json:"origin,omitempty"` // The data have started anew from the state of this name, in generations of their own.
+
 	// IsSecondPass says that the blocks so far were of no single instant. The same volumes follow once more, with all that
 	// has changed since the first Request, whose place this one takes.
 	IsSecondPass bool `json:"secondPass,omitempty"`
@@ -284,6 +286,7 @@ func (w *Writer) admit(q *Request) error {
 		return nil
 	case c.Resource != "" && c.Resource != q.Resource && !slices.Contains(q.FormerNames, c.Resource):
 		return fmt.Errorf("%w: it has the resource %q. Choose another folder, or add --force if the resource has been renamed", ErrForeign, c.Resource)
+	case c.newest() != nil && c.newest().Name() == q.Origin:
 	case c.newest() != nil && q.AnyDate:
 		return (&Source{Time: c.newest().Time, Volumes: q.Volumes}).follows(c.newest())
 	case c.newest() != nil:

@@ -47,6 +47,7 @@ type reply struct {
 	Unreadable string            // Why Schedule cannot be used.
 	Report     *peerReport       // It is nil unless the unit runs.
 	Listing    *folder.Listing   // That of stepCheck and stepMake. It is nil if the folder has not been made.
+	Origin     string            `json:",omitempty"` // After stepCheck, as from originOf.
 }
 
 // Handler returns the agent's handler for the requests of this package.
@@ -85,6 +86,8 @@ func (q *request) do(ctx context.Context, r *reply) (err error) {
 	case q.Step == stepLook:
 		return nil
 	case q.Step == stepCheck && q.Schedule != nil:
+		running, _ := promoter.Look(q.Resource) // A resource that is down takes no folder over.
+		r.Origin = originOf(running)
 		r.Listing, err = q.check(ctx)
 		return err
 	case q.Step == stepMake && q.Schedule != nil:

@@ -126,7 +126,17 @@ func (j *Job) showPlan(want *farcopy.Schedule, rule string) {
 	if slices.ContainsFunc(j.senders(), func(n *node) bool { return n.Listing == nil }) {
 		fmt.Fprintf(j.Out, "%s holds no backup yet, and is begun.\n", want.Folder)
 	}
+	if i := slices.IndexFunc(j.senders(), (*node).takesFolderOver); i >= 0 {
+		old := j.senders()[i].Listing.States
+		fmt.Fprintf(j.Out, "%s TAKES OVER %s from the site of %s, because it has started anew from the newest state there. "+
+			"The old states stay as the rule says. If that site still runs, the folder refuses its backups from now on.\n", j.Resource, want.Folder, old[len(old)-1].Node)
+	}
 	fmt.Fprint(j.Out, rule)
+}
+
+// takesFolderOver reports whether the newest state of the node's folder is the one from which the resource has started anew.
+func (n *node) takesFolderOver() bool {
+	return n.Listing != nil && len(n.Listing.States) > 0 && n.Listing.States[len(n.Listing.States)-1].Name() == n.Origin
 }
 
 func isLocal(s *farcopy.Schedule) bool {

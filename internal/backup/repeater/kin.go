@@ -18,6 +18,15 @@ type kin struct {
 	resource string
 	nodes    []string // All nodes that the resource has been seen with.
 	volumes  map[int]generations
+	origin   string // As from originOf.
+}
+
+// originOf returns the name of the state from which a resource has started anew, or "". r may be nil.
+func originOf(r *control.Resource) string {
+	if r == nil || r.Restore().IsUnfinished() || !r.Restore().LeavesFolder {
+		return ""
+	}
+	return r.Restore().State
 }
 
 type generations struct {
@@ -56,7 +65,7 @@ func (k *kin) learn(r *control.Resource, now time.Time) {
 		}
 		volumes[int(d.Volume)] = g
 	}
-	k.volumes = volumes
+	k.volumes, k.origin = volumes, originOf(r)
 }
 
 func lineageOf(r *control.Resource, d *control.Device) view.Lineage {
@@ -74,10 +83,13 @@ func lineageOf(r *control.Resource, d *control.Device) view.Lineage {
 	return view.LineageOf(d.Stats.CurrentUUID, append(ancestors, d.Stats.HistoryUUIDs[:]...))
 }
 
-// claims returns nil if a state is of this resource's data.
+// claims returns nil if a state is of this resource's data, or they have started anew from it.
 func (k *kin) claims(s *folder.State) error {
 	if !backup.IsNameOf(k.resource, s.Resource) {
 		return fmt.Errorf("%w: it has the backup of %q. Choose another folder", backup.ErrForeign, s.Resource)
+	}
+	if s.Name() == k.origin {
+		return nil
 	}
 	isRelated, isRefuted := false, false
 	for _, v := range s.Volumes {

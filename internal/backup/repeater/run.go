@@ -82,7 +82,8 @@ func Run(ctx context.Context, b *farcopy.Backup, o backup.Options, attachments f
 			o.Keep = rule
 			// The look has just found the folder.
 			o.FolderID, o.Anew, o.AnyDate, o.Progress = folderID, false, true, progress
-			o.Attachments = attachments()
+			r, _ := promoter.Look(o.Resource) // The backup says why a resource is not there.
+			o.Attachments, o.Origin = attachments(), originOf(r)
 			return send(ctx, o)
 		},
 		tend: func(ctx context.Context) error { return tend(ctx, o.Place) },
