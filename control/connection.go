@@ -1,6 +1,9 @@
 package control
 
 import (
+	"cmp"
+	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"unicode"
@@ -55,6 +58,23 @@ func checkConnectionName(name string) Result {
 		return Fail(genl.ErrInvalidRequest, "the connection name %q is not UTF-8, or has control characters: choose another name, or save the configuration as UTF-8", name)
 	}
 	return OK()
+}
+
+// CheckNetOptions tells a tool beforehand whether the daemon would take the options of a section "net" together.
+func CheckNetOptions(values map[string]string) error {
+	c := NetConf{Name: "peer"}
+	genl.NetOptions.SetDefaults(&c)
+	for name, text := range values {
+		if op := genl.NetOptions.Find(name); op != nil {
+			if err := genl.NetOptions.Assign(&c, op, text); err != nil {
+				return fmt.Errorf("%s: %w", name, err)
+			}
+		}
+	}
+	if r := checkNewNetConf(&c); !r.Succeeded() {
+		return errors.New(cmp.Or(strings.Join(r.Info, " "), r.Code.Text()))
+	}
+	return nil
 }
 
 // checkNetConf finds values that are fine each and wrong together.

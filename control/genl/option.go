@@ -101,6 +101,26 @@ func (o *OptionSet) Parse(op *Option, text string) (FieldValue, error) {
 	return FieldValue{op.Field, v.Interface()}, nil
 }
 
+// Assign gives an option of s the value that a configuration has for it. It leaves the serials of keys alone.
+func (o *OptionSet) Assign(s Set, op *Option, text string) error {
+	v := fieldByNumber(s, op.Field)
+	if op.Kind == String {
+		if v.Kind() == reflect.String {
+			v.SetString(text)
+		}
+		return nil
+	}
+	n, err := op.parseNumber(text)
+	if err != nil {
+		return err
+	}
+	setNumber(v, n)
+	if mark := op.writtenMark(s); mark != nil {
+		*mark = op.IsDefault(s)
+	}
+	return nil
+}
+
 func (o *OptionSet) parseString(op *Option, v reflect.Value, text string) (FieldValue, error) {
 	if v.Kind() == reflect.Int32 { // serial of a key
 		n, err := op.parseKey(text)

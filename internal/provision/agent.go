@@ -21,6 +21,7 @@ import (
 	"github.com/urbd/urbd/internal/proc/systemd"
 	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/internal/remote"
+	"github.com/urbd/urbd/replication/disk"
 )
 
 const (
@@ -37,6 +38,9 @@ type agent struct {
 	job    request      // of the survey
 	survey *survey
 	ports  []int // of the other resources in the configuration
+
+	claimed nodeDisks // These two are for stepMeta.
+	blanker *disk.Blanker
 
 	lock *os.File // It keeps a second apply or destroy out until this process ends.
 
@@ -80,45 +84,63 @@ func (a *agent) do(_ release.Level, q *request, r *reply) (err error) {
 	case q.Step == stepPrimary:
 		err = a.runSoon("primary")
 	case q.Step == stepMeta:
-		err = a.makeMeta(q)
+		r.Left, err = a.makeMeta(q)
 	case q.Step == stepStart:
-		if err = a.makeMeta(q); err == nil {
+		if _, err = a.makeMeta(q); err == nil {
 			err = a.bringUp()
 		}
 	case q.Step == stepConnect:
 		err = a.awaitPeers()
 	case q.Step == stepPromote:
-		r.Socket, err = a.promote()
+		r.Socket, err = a.promote(q.Zeroes)
 	default:
 		return fmt.Errorf("the step %q is unknown", q.Step)
 	}
 	return err
 }
 
-// makeMeta writes the meta data, unless an earlier run has. The disks have to be as the plan
-// has shown them.
-func (a *agent) makeMeta(q *request) error {
+// makeMeta writes the meta data, unless an earlier run or step has. If the disk is to be zeroed first, it returns early with
+// the bytes that are left, and keeps the disks claimed for the next step.
+func (a *agent) makeMeta(q *request) (left uint64, err error) {
 	s := a.survey
 	if s.Disk == nil || s.carrier().Stamp == q.Stamp {
-		return nil
+		return 0, nil
 	}
+	if a.claimed.data == nil {
+		if a.claimed, err = a.claimAsPlanned(); err != nil {
+			return 0, err
+		}
+	}
+	if q.Zeroes {
+		if left, err = a.zeroAWhile(); err != nil || left > 0 {
+			return left, err
+		}
+	}
+	defer a.claimed.close()
+	dev, shape := a.claimed.carrier(a.job.Slots)
+	if err := createMeta(dev, fitted(shape, q.Need), q.Stamp, q.Sums); err != nil {
+		return 0, fmt.Errorf("making meta data on %s: %w", dev.Name(), err)
+	}
+	s.carrier().Stamp = q.Stamp
+	return 0, nil
+}
+
+// claimAsPlanned opens the disks for writing. They have to be as the plan has shown them.
+func (a *agent) claimAsPlanned() (nodeDisks, error) {
+	s := a.survey
 	disks, err := a.openDisks(os.O_RDWR)
 	if err != nil {
-		return err
+		return nodeDisks{}, err
 	}
-	defer disks.close()
 	data, meta, err := a.examineDisks(disks, s.Existing != "")
+	if err == nil && (*data != *s.Disk || meta != nil && *meta != *s.MetaDisk) {
+		err = errors.New("a disk has changed or come into use since the plan was made, and was left as it is. Check it with 'lsblk'")
+	}
 	if err != nil {
-		return err
+		disks.close()
+		return nodeDisks{}, err
 	}
-	if *data != *s.Disk || meta != nil && *meta != *s.MetaDisk {
-		return errors.New("a disk has changed or come into use since the plan was made, and was left as it is. Check it with 'lsblk'")
-	}
-	dev, shape := disks.carrier(a.job.Slots)
-	if err := createMeta(dev, fitted(shape, q.Need), q.Stamp, q.Sums); err != nil {
-		return fmt.Errorf("making meta data on %s: %w", dev.Name(), err)
-	}
-	return nil
+	return disks, nil
 }
 
 // carrier returns the disk that has or gets the meta data.
@@ -240,19 +262,40 @@ func (a *agent) awaitPeers() error {
 	}
 }
 
-// promote declares this node's data the good ones. It never does so beside a disk with data. It
-// returns the path of the volume if that is an NBD socket.
-func (a *agent) promote() (socket string, err error) {
+// promote declares this node's data the good ones, or those of all disks if they are zero. It never does so beside a disk with
+// data. It returns the path of the volume if that is an NBD socket.
+func (a *agent) promote(areAllZero bool) (socket string, err error) {
 	r, err := a.running()
 	if err != nil {
 		return "", err
 	}
-	for _, c := range r.Connections {
-		for _, p := range c.PeerDevices {
-			if disk := p.Info.DiskState; disk != genl.Inconsistent && disk != genl.Diskless {
-				return "", fmt.Errorf("this node was not made Primary, because the disk of %s is %v. See which node has the data with 'urbdadm health'", c.Net.Name, disk)
+	// The first volume goes last, because a later run goes by it.
+	for _, d := range slices.Backward(r.Devices) {
+		if areAllZero && d.Info.DiskState == genl.UpToDate {
+			continue
+		}
+		if err := checkNoPeerHasData(r, d.Volume); err != nil {
+			return "", err
+		}
+		if areAllZero {
+			if err := run(a.self, "new-current-uuid", "--clear-bitmap", fmt.Sprint(a.job.Resource, "/", d.Volume)); err != nil {
+				return "", err
 			}
 		}
 	}
+	if areAllZero {
+		return r.Devices[0].Stats.Socket, a.runSoon("primary")
+	}
 	return r.Devices[0].Stats.Socket, run(a.self, "primary", "--force", a.job.Resource)
+}
+
+func checkNoPeerHasData(r *control.Resource, volume uint32) error {
+	for _, c := range r.Connections {
+		for _, p := range c.PeerDevices {
+			if disk := p.Info.DiskState; p.Volume == volume && disk != genl.Inconsistent && disk != genl.Diskless {
+				return fmt.Errorf("this node was not made Primary, because the disk of %s is %v. See which node has the data with 'urbdadm health'", c.Net.Name, disk)
+			}
+		}
+	}
+	return nil
 }

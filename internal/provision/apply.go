@@ -68,6 +68,9 @@ func (c *change) makePlan() (err error) {
 	if c.leadIsFormerNode() {
 		return fmt.Errorf("%s has been removed from %s, and still has an old file. Run 'urbdadm destroy %[2]s' on %[1]s, which cleans only that node", c.lead.name, c.resource)
 	}
+	if len(c.spec.Nodes) == 1 && len(c.all) > 1 { // That would give up every second copy, and may be meant as "add this one".
+		return errNameAllNodes
+	}
 	if err := c.lock(); err != nil {
 		return err
 	}
@@ -162,7 +165,7 @@ func (c *change) doStep(s reshape.Step, joins bool, text string) (err error) {
 			_, err = p.do(stepWrite, changeRequest{Text: []byte(text)})
 		}
 	case reshape.Adjust:
-		_, err = p.do(stepAdjust, changeRequest{SkipDisk: s.SkipDisk})
+		_, err = p.do(stepAdjust, changeRequest{SkipDisk: s.SkipDisk, WaivesRedundancy: s.WaivesRedundancy})
 	case reshape.Retire:
 		err = c.retire(p)
 	case reshape.Forget:

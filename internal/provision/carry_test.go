@@ -90,7 +90,9 @@ func TestParseNewStart(t *testing.T) {
 		"r0 a:/dev/x b:/dev/x a:/dev/y":                 "differ in the number",
 		"r0 a:/dev/x b:/dev/x c:none c:none":            "differ in the number",
 		"r0 a:/dev/x b:/dev/x a:/dev/x b:/dev/y":        "a disk of its own",
-		"r0 a:/dev/x":                                   "at least two nodes",
+		"r0 a:/dev/x a:/dev/y":                          "",
+		"r0 a:none":                                     "needs a disk",
+		"r0 a:/dev/x b:none":                            "at least two nodes",
 	} {
 		_, err := ParseNewStart(strings.Fields(line), &Origin{})
 		expectError(t, line, err, want)

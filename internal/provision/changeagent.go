@@ -63,6 +63,9 @@ func (a *agent) doChange(s step, q *changeRequest, r *changeReply) (err error) {
 		if err = a.adjust(q.SkipDisk); err == nil {
 			err = a.forgetFormerVolumes()
 		}
+		if err == nil && q.WaivesRedundancy {
+			err = run(a.program("urbdsetup"), "resource-options", a.job.Resource, "--quorum-minimum-redundancy=off")
+		}
 	case stepForget:
 		err = a.forgetFormerPeers()
 	case stepScrub:

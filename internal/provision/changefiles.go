@@ -51,6 +51,9 @@ func (a *agent) tryText(text []byte) (*definition, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the resource would not fit into this node's configuration: %w", err)
 	}
+	if err := checkFitness(conf.Find(a.job.Resource), a.survey.Name); err != nil {
+		return nil, err
+	}
 	return define(conf, a.job.Resource)
 }
 

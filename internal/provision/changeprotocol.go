@@ -38,6 +38,8 @@ type changeRequest struct {
 	SkipDisk bool   // stepAdjust
 	Wipe     bool   // stepErase: the data go too.
 
+	WaivesRedundancy bool `json:",omitzero"` // stepAdjust
+
 	Sums *sumsWish `json:",omitempty"` // stepPrepare: nil for a disk without checksums
 
 	Disk, MetaDisk *diskFacts // stepPrepare: what the plan has shown

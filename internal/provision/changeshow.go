@@ -120,6 +120,9 @@ func (c *change) details(s reshape.Stage) (lines []string) {
 	if s.Change >= reshape.ReplaceDisk && c.isGood(p) {
 		add("First a scrub reads all copies, and mends the other disks from the old one.")
 	}
+	if s.Rescues {
+		add("So few good disks are left that I/O may lose its quorum until %s has connected.", s.Node)
+	}
 	for _, d := range t.newDisks {
 		lines = append(lines, d.destroyed...)
 		add("%s (%s) gets meta data with %d bitmap slots, and is overwritten with a copy of the volume.", d.Disk, prose.Size(d.data.Size), d.slots)
@@ -130,7 +133,7 @@ func (c *change) details(s reshape.Stage) (lines []string) {
 		if add("Write %s.", p.File); p.Systemd {
 			add("Enable and start the units urbd and urbd@%s, and the timer of the monthly scrub.", c.resource)
 		} else {
-			add("Bring the resource up. Without systemd, nothing does that at the next boot.")
+			add("Bring the resource up. Without the units of urbd for systemd, nothing does that at the next boot.")
 		}
 		for _, text := range p.Warnings {
 			add("Warning: %s", text)

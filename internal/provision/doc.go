@@ -4,7 +4,8 @@
 //	    survey     what the node has: its name, address, configuration and disks
 //	    (the plan is made from all surveys, shown, and confirmed)
 //	    configure  writes the resource's file
-//	    start      makes meta data, starts the daemon, and brings the resource up
+//	    meta       zeroes the disk (zeroes.go), and makes meta data
+//	    start      starts the daemon, and brings the resource up
 //	    connect    waits for the peers
 //	    promote    on one node: declares its data the good ones
 //

@@ -207,8 +207,8 @@ func (p *plan) showWhatIsOff(w io.Writer) {
 	}
 	if s.setup.Schedule != nil {
 		schedule := *s.setup.Schedule
-		schedule.Folder = "NEW-FOLDER"
-		fmt.Fprintf(w, "The repeated backup stays off until you give it a new folder:\n  %s\n", printable(schedule.Command(name)))
+		schedule.Folder = s.Place.String()
+		fmt.Fprintf(w, "The repeated backup stays off. If the old site is gone, this goes on in its folder. Otherwise name a new one:\n  %s\n", printable(schedule.Command(name)))
 	}
 }
 
@@ -270,7 +270,7 @@ func (p *plan) finishStart(std Streams) error {
 		err = job.Announce(ctx)
 	}
 	if err == nil {
-		_, err = to.member.ask(request{Step: promotion})
+		_, err = to.member.ask(request{Step: promotion, Zeroes: p.skipsResync()})
 	}
 	if err == nil {
 		err = job.Open(ctx)
@@ -282,7 +282,7 @@ func (p *plan) finishStart(std Streams) error {
 		return err
 	}
 	fmt.Fprintf(std.Out, "\n%s is set up, and has %s. %s is Primary.\n", name, job.What(), to.member.Name)
-	fmt.Fprintf(std.Out, "The data are safe from the loss of that node when the first copy has ended: 'urbdadm wait-sync %s' waits for that.\n", name)
+	p.showCopies(std.Out)
 	p.showWhatIsOff(std.Out)
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/urbd/urbd/internal/backup/folder"
 	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/internal/provision/confedit"
+	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/replication/unit"
 )
 
@@ -26,6 +27,7 @@ type member struct {
 	*survey
 	address netip.Addr // for replication
 	ask     func(request) (*reply, error)
+	level   release.Level
 	isLocal bool      // The command runs on this node.
 	further []*member // The same node with the disk of each further volume.
 }
@@ -96,6 +98,11 @@ func (p *plan) findAddresses() error {
 	for _, m := range p.members {
 		m.address = cmp.Or(m.node.Address, m.Address)
 		known = cmp.Or(known, m.address)
+	}
+	if m := p.members[0]; len(p.members) == 1 && !known.IsValid() { // No other node shows the way. The plan names the address.
+		if i := slices.IndexFunc(m.Addresses, netip.Addr.IsGlobalUnicast); i >= 0 {
+			m.address = m.Addresses[i]
+		}
 	}
 	for i, m := range p.members {
 		if !m.address.IsValid() && known.IsValid() {
@@ -183,7 +190,7 @@ func firstFree(from int, taken []int) int {
 
 // prepared reports whether an earlier run has made the meta data of m.
 func (p *plan) prepared(m *member) bool {
-	return m.Disk != nil && m.carrier().Stamp == p.stamp(m.Name)
+	return m.Disk != nil && (m.carrier().Stamp == p.stamp(m.Name) || m.carrier().Stamp == p.zeroStamp(m.Name))
 }
 
 // inUse reports whether the disk of m has data of this resource.
@@ -195,7 +202,8 @@ func (p *plan) source() (first *member) {
 		return nil
 	}
 	for _, m := range p.members {
-		if m.node.Keep || m.Disk != nil && (first == nil || p.start != nil && m.isLocal) {
+		isBetter := first == nil || p.endsAsZeroes(m) && (!p.endsAsZeroes(first) || p.start != nil && m.isLocal)
+		if m.node.Keep || m.Disk != nil && isBetter {
 			first = m
 		}
 	}
@@ -215,12 +223,18 @@ func (p *plan) show(w io.Writer) {
 		}
 	}
 	fmt.Fprintln(w)
-	if source := p.source(); source != nil {
-		fmt.Fprintf(w, "%s becomes Primary, and its disk is copied to the other disks.\n", source.Name)
-	} else {
+	switch source := p.source(); {
+	case source == nil:
 		fmt.Fprintln(w, "The resource has data already. No node is promoted.")
+	case p.skipsResync() || len(p.members) == 1:
+		fmt.Fprintf(w, "%s becomes Primary.\n", source.Name)
+	default:
+		fmt.Fprintf(w, "%s becomes Primary, and its disk is copied to the other disks.\n", source.Name)
 	}
+	p.showZeroes(w)
 	switch {
+	case len(p.members) == 1:
+		fmt.Fprintln(w, "One node has no second copy. 'urbdadm apply' adds nodes later, while the volume is in use.")
 	case p.witness != nil:
 		fmt.Fprintf(w, "The witness at %s is the third vote, and gets no data. After a failure, writes go on only where 2 of the 3 reach each other.\n", p.witness.Address)
 	case len(p.members) == 2:
@@ -242,6 +256,8 @@ func (p *plan) diskSteps(m *member) (steps []string) {
 		add("It has no disk: it votes for quorum, and can use the volume over the network.")
 	case p.inUse(m):
 		add("%s (%s) is part of the resource already.", n.Disk, prose.Size(m.Disk.Size))
+	case n.Keep && m.Disk.Content == "":
+		add("%s (%s) looks empty. What it holds stays, except where the meta data go.", n.Disk, prose.Size(m.Disk.Size))
 	case n.Keep:
 		add("%s (%s) holds %s, which stay.", n.Disk, prose.Size(m.Disk.Size), m.Disk.Content)
 	case m.Disk.Content != "":
@@ -259,6 +275,9 @@ func (p *plan) diskSteps(m *member) (steps []string) {
 func (p *plan) metaSteps(m *member) (steps []string) {
 	if m.Disk == nil || p.prepared(m) {
 		return nil
+	}
+	if p.zeroes(m) {
+		steps = append(steps, fmt.Sprintf("Fill %s with zeroes.", m.node.Disk))
 	}
 	steps = append(steps, fmt.Sprintf("Make meta data with %d bitmap slots on %s.", p.spec.slots(), cmp.Or(m.node.MetaDisk, "the end of "+m.node.Disk)))
 	if bit := p.shapeAt(m.Disk.Size).BytesPerBit; m.MetaDisk == nil && bit > unit.BlockSize {
@@ -284,9 +303,9 @@ func (p *plan) stepsOf(m *member) (steps []string) {
 	case m.Systemd:
 		add("Enable and start the units urbd and urbd@%s, and the timer of the monthly scrub.", p.spec.Resource)
 	case m.Running:
-		add("Bring the resource up. Without systemd, nothing does that at the next boot.")
+		add("Bring the resource up. Without the units of urbd for systemd, nothing does that at the next boot.")
 	default:
-		add("Start urbd, with its log in %s, and bring the resource up. Without systemd, nothing does that at the next boot.", daemonLog)
+		add("Start urbd, with its log in %s, and bring the resource up. Without the units of urbd for systemd, nothing does that at the next boot.", daemonLog)
 	}
 	for _, text := range m.Warnings {
 		add("Warning: %s", text)

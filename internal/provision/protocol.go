@@ -16,7 +16,7 @@ const (
 	stepAddress   step = "address"
 	stepPorts     step = "ports"
 	stepConfigure step = "configure"
-	stepMeta      step = "meta" // It is the first half of stepStart, for a further volume.
+	stepMeta      step = "meta" // It is repeated until nothing is left to zero.
 	stepStart     step = "start"
 	stepConnect   step = "connect"
 	stepPromote   step = "promote"
@@ -33,9 +33,10 @@ type request struct {
 	Toward netip.Addr // stepAddress: the address of a peer
 	Port   int        // stepPorts: the first of portsTried
 	Config string     // stepConfigure: the text of the resource's file
-	Stamp  uint64     // stepStart: the device UUID of the meta data
-	Need   uint64     // stepStart: the bytes that the meta data have to leave for the volume
-	Sums   *sumsWish  `json:",omitempty"` // stepStart: nil for a disk without checksums
+	Stamp  uint64     // stepMeta: the device UUID of the meta data
+	Need   uint64     // stepMeta: the bytes that the meta data have to leave for the volume
+	Sums   *sumsWish  `json:",omitempty"` // stepMeta: nil for a disk without checksums
+	Zeroes bool       `json:",omitzero"`  // stepMeta: the disk is zeroed first. stepPromote: all disks were.
 
 	Start  *startRequest  `json:",omitempty"` // for the steps of a new start
 	Change *changeRequest `json:",omitempty"` // for the steps of apply and destroy
@@ -49,6 +50,7 @@ type reply struct {
 	Address netip.Addr // stepAddress: the node's own address on the way to the peer
 	Ports   []int      // stepPorts: those that are taken
 	Socket  string     // stepPromote: the path of the volume, if it is an NBD socket
+	Left    uint64     `json:",omitzero"` // stepMeta: the bytes that are still to be zeroed
 
 	Start  *startReply  `json:",omitempty"`
 	Change *changeReply `json:",omitempty"`
@@ -60,9 +62,9 @@ type survey struct {
 	Address   netip.Addr   // at which ssh has reached the node, if it has
 	Addresses []netip.Addr // all of the node
 	Minors    []int        // taken by other resources
-	Systemd   bool
-	Running   bool     // The daemon answers.
-	Warnings  []string // What "urbdadm doctor" would say against the machine.
+	Systemd   bool         // It runs, and has the units of urbd.
+	Running   bool         // The daemon answers.
+	Warnings  []string     // What "urbdadm doctor" would say against the machine.
 
 	File     string // where the resource's configuration is or will be
 	Existing string // the text of File, if the resource is configured already
@@ -79,6 +81,8 @@ type diskFacts struct {
 	Size   uint64 // bytes
 	Sector uint32 // bytes of a logical block
 	Busy   bool   // It is mounted, or somebody else has claimed it.
+
+	ZeroesAtOnce bool `json:",omitzero"` // It need not write each block to read as zeroes.
 
 	Content       string // what its data are called; empty if none were found
 	ContentSize   uint64 // bytes from its start that the data take; 0 if that is not known

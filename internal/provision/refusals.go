@@ -58,7 +58,7 @@ func (p *plan) checkContent(m *member) error {
 		return fmt.Errorf("the meta disk %s holds %s. Choose another one, or give these data up with --overwrite %s", n.MetaDisk, m.MetaDisk.Content, n.name())
 	case n.Keep && slices.ContainsFunc(p.members, p.inUse):
 		return fmt.Errorf("the data on %s cannot stay, because %s has data already, which this disk would get. Make another resource for them", n.Disk, p.spec.Resource)
-	case n.Keep && m.Disk.Content == "":
+	case n.Keep && m.Disk.Content == "" && slices.ContainsFunc(p.members, func(o *member) bool { return o.Disk != nil && o.Disk.Content != "" && !o.node.Overwrite }):
 		return fmt.Errorf("%s looks empty, but --keep-data names this node. Check the names of node and disk", n.Disk)
 	case m.Disk.Content != "" && p.start != nil && !n.Overwrite:
 		return fmt.Errorf("%s holds %s. To destroy them, add --overwrite %s", n.Disk, m.Disk.Content, n.name())
@@ -108,7 +108,7 @@ func (p *plan) checkRoom(m *member) error {
 // keptBytes returns how much of its disk the data take that shall stay, or 0 if none shall.
 func (p *plan) keptBytes() uint64 {
 	at := slices.IndexFunc(p.members, func(o *member) bool { return o.node.Keep })
-	if at < 0 {
+	if at < 0 || p.members[at].Disk.Content == "" {
 		return 0
 	}
 	keeper := p.members[at]

@@ -74,14 +74,18 @@ func (p *plan) configText() string {
 	line("%s Keep this file the same on all nodes; urbd.conf(5) explains it.", writtenByInit)
 	line(`resource "%s" {`, p.spec.Resource)
 	options := clusterOptions
-	if len(p.members) == 2 && p.witness == nil {
+	if len(p.members) <= 2 && p.witness == nil {
 		options = pairOptions
 	}
 	if p.spec.disks() >= 3 {
 		options = append(slices.Clip(options), redundancyLine)
 	}
 	section(config.SectionOptions, options...)
-	section(config.SectionNet, append([]string{"protocol C;", "cram-hmac-alg sha256;", `shared-secret "` + p.secret + `";`, "verify-alg sha256;"}, demandLines...)...)
+	net := []string{"protocol C;", "cram-hmac-alg sha256;", `shared-secret "` + p.secret + `";`, "verify-alg sha256;"}
+	if !slices.ContainsFunc(carried, func(s config.Setting) bool { return s.Option.Name == "tls" && s.Value == "no" }) {
+		net = append(net, demandLines...)
+	}
+	section(config.SectionNet, net...)
 	var names []string
 	for id, m := range p.members {
 		names = append(names, `"`+m.Name+`"`)

@@ -46,7 +46,7 @@ func Run(spec *Spec, mode Mode, std Streams) error {
 		if s.IsLocal { // SSH_CONNECTION is that of the administrator's own login.
 			r.Survey.Address = netip.Addr{}
 		}
-		return &member{node: n, survey: r.Survey, ask: s.ask, isLocal: s.IsLocal}, nil
+		return &member{node: n, survey: r.Survey, ask: s.ask, isLocal: s.IsLocal, level: s.Level}, nil
 	}
 	members, err := surveyAll(spec, join)
 	if err != nil {
@@ -66,7 +66,7 @@ func Run(spec *Spec, mode Mode, std Streams) error {
 	if start != nil {
 		p.prepareStart(std.Err)
 	}
-	refusal := p.checkDisks()
+	refusal := errors.Join(p.checkDisks(), p.checkZeroes(), p.checkConfig())
 	if mode == Print {
 		if refusal != nil {
 			fmt.Fprintf(std.Err, "Without --print, this would be refused:\n%v.\n", refusal)
@@ -139,12 +139,12 @@ func (p *plan) carryOut(std Streams) error {
 		step step
 		done string
 	}{{stepConfigure, "is configured"}, {stepStart, "is up"}, {stepConnect, "is connected"}} {
-		for _, m := range p.members {
-			for i := 0; stage.step == stepStart && i < len(m.further); i++ {
-				if _, err := m.further[i].ask(p.further[i].request(stepMeta, m.further[i])); err != nil {
-					return err
-				}
+		if stage.step == stepStart {
+			if err := p.prepareDisks(out); err != nil {
+				return err
 			}
+		}
+		for _, m := range p.members {
 			q := p.request(stage.step, m)
 			q.Config = p.configText()
 			if _, err := m.ask(q); err != nil {
@@ -161,7 +161,7 @@ func (p *plan) carryOut(std Streams) error {
 		fmt.Fprintf(out, "\n%s is set up. 'urbdadm status %[1]s' shows its state.\n", p.spec.Resource)
 		return nil
 	}
-	promoted, err := source.ask(request{Step: stepPromote})
+	promoted, err := source.ask(request{Step: stepPromote, Zeroes: p.skipsResync()})
 	if err != nil {
 		return err
 	}
@@ -176,10 +176,35 @@ func (p *plan) carryOut(std Streams) error {
 	if source.node.Keep {
 		fmt.Fprintf(out, "From now on use only that device, also in /etc/fstab. Writes to %s itself would not be replicated.\n", source.node.Disk)
 	}
-	fmt.Fprintf(out, "The data are safe from the loss of that node when the first copy has ended: 'urbdadm wait-sync %s' waits for that.\n", p.spec.Resource)
+	p.showCopies(out)
+	return nil
+}
+
+// showCopies says what is missing before the data are safe from the loss of the Primary.
+func (p *plan) showCopies(out io.Writer) {
+	if p.spec.disks() == 1 {
+		fmt.Fprintf(out, "It has the only copy. Add nodes with 'urbdadm apply %s HOST:DISK HOST:DISK HOST:none', which names all that it shall have.\n", p.spec.Resource)
+	} else if !p.skipsResync() {
+		fmt.Fprintf(out, "The data are safe from the loss of that node when the first copy has ended: 'urbdadm wait-sync %s' waits for that.\n", p.spec.Resource)
+	}
+}
+
+// checkConfig has each node say whether it could bring the resource up.
+func (p *plan) checkConfig() error {
+	for _, m := range p.members {
+		if _, err := m.ask(request{Step: stepTry, Change: &changeRequest{Text: []byte(p.configText())}}); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 
 func (p *plan) request(s step, m *member) request {
-	return request{Step: s, Stamp: p.stamp(m.Name), Need: uint64(p.stored.Size), Sums: p.sumsOf(m)}
+	q := request{Step: s, Stamp: p.stamp(m.Name), Need: uint64(p.stored.Size), Sums: p.sumsOf(m), Zeroes: p.zeroes(m)}
+	if q.Zeroes {
+		q.Stamp = p.zeroStamp(m.Name)
+	} else if p.prepared(m) {
+		q.Stamp = m.carrier().Stamp
+	}
+	return q
 }

@@ -55,6 +55,11 @@ func ParseSpec(args []string) (*Spec, error) {
 	if len(args) < 3 {
 		return nil, errors.New("name the resource and at least two nodes, as in 'init demo alpha:/dev/sdb beta:/dev/sdb'")
 	}
+	return parseNodes(args)
+}
+
+// parseNodes is ParseSpec, but also takes a single node. One machine is enough to start anew from a backup.
+func parseNodes(args []string) (*Spec, error) {
 	s := &Spec{Resource: args[0], Minor: -1}
 	if err := checkResourceName(s.Resource); err != nil {
 		return nil, err
@@ -72,7 +77,9 @@ func ParseSpec(args []string) (*Spec, error) {
 	switch {
 	case len(s.Nodes) > md.MaxNodes:
 		return nil, fmt.Errorf("a resource can have at most %d nodes: leave some out", md.MaxNodes)
-	case s.disks() < 2:
+	case len(s.Nodes) == 1 && s.disks() == 0:
+		return nil, fmt.Errorf("a single node needs a disk: name it, as in %s:/dev/sdb", s.Nodes[0].Host)
+	case len(s.Nodes) > 1 && s.disks() < 2:
 		return nil, errors.New("at least two nodes need a disk, or nothing is replicated: name a second one, as in beta:/dev/sdb")
 	}
 	return s, nil
@@ -80,8 +87,8 @@ func ParseSpec(args []string) (*Spec, error) {
 
 // ParseNewStart is ParseSpec for a backup, which may have several volumes. Each node with a disk is named once for each.
 func ParseNewStart(args []string, from *Origin) (*Spec, error) {
-	if len(args) == 0 {
-		return ParseSpec(args)
+	if len(args) < 2 {
+		return nil, errors.New("name the resource and its nodes, as in 'init demo alpha:/dev/sdb --from /var/backups/demo'")
 	}
 	volumes, named := [][]string{args[:1:1]}, map[string]int{}
 	for _, arg := range args[1:] {
@@ -95,7 +102,7 @@ func ParseNewStart(args []string, from *Origin) (*Spec, error) {
 		volumes[named[n.Host]] = append(volumes[named[n.Host]], arg)
 		named[n.Host]++
 	}
-	s, err := ParseSpec(volumes[0])
+	s, err := parseNodes(volumes[0])
 	if err != nil {
 		return nil, err
 	}
@@ -105,7 +112,7 @@ func ParseNewStart(args []string, from *Origin) (*Spec, error) {
 		}
 	}
 	for _, words := range volumes[1:] {
-		further, err := ParseSpec(words)
+		further, err := parseNodes(words)
 		if err != nil {
 			return nil, err
 		}
@@ -121,13 +128,15 @@ func ParseNewStart(args []string, from *Origin) (*Spec, error) {
 // ParseChange reads the arguments of apply, which are those of ParseSpec, or the resource alone.
 func ParseChange(args []string) (*Spec, error) {
 	switch len(args) {
-	case 0, 2:
-		return nil, errors.New("name the resource and all nodes that it shall have, as in 'apply demo alpha:/dev/sdb beta:/dev/sdb gamma:none', or the resource alone")
+	case 0:
+		return nil, errNameAllNodes
 	case 1:
 		return &Spec{Resource: args[0], Minor: -1}, checkResourceName(args[0])
 	}
-	return ParseSpec(args)
+	return parseNodes(args)
 }
+
+var errNameAllNodes = errors.New("name the resource and all nodes that it shall have, as in 'apply demo alpha:/dev/sdb beta:/dev/sdb gamma:none', or the resource alone")
 
 func checkResourceName(name string) error {
 	if !resourceName().MatchString(name) || name == "all" || strings.HasPrefix(name, "minor-") {

@@ -1,6 +1,7 @@
 package provision
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -19,6 +20,7 @@ import (
 	"github.com/urbd/urbd/internal/health/machine"
 	"github.com/urbd/urbd/internal/proc/systemd"
 	"github.com/urbd/urbd/internal/textfile"
+	"github.com/urbd/urbd/replication/disk"
 	"github.com/urbd/urbd/replication/md"
 )
 
@@ -56,7 +58,7 @@ func (a *agent) surveyNode() (s *survey, isUp bool, err error) {
 		addr, _ := netip.ParseAddr(words[2]) // Without an address, the plan asks for one.
 		s.Address = addr.Unmap()
 	}
-	s.Systemd = systemd.IsRunning()
+	s.Systemd = hasUnits()
 	if err := a.surveyConfig(s); err != nil {
 		return nil, false, err
 	}
@@ -73,6 +75,12 @@ func (a *agent) surveyNode() (s *survey, isUp bool, err error) {
 		s.Minors = append(s.Minors, minorsInDev()...)
 	}
 	return s, isUp, nil
+}
+
+// hasUnits reports whether systemd can start the daemon. After "go install" it runs, and has no unit for that.
+func hasUnits() bool {
+	unit, _ := systemd.Properties(context.Background(), "urbd.service") // Without an answer, a start says what is wrong.
+	return systemd.IsRunning() && unit["LoadState"] != "not-found"
 }
 
 // machineWarnings says what may keep the resource from working as the plan promises. They refuse
@@ -259,7 +267,7 @@ func (a *agent) examineDisks(d nodeDisks, configured bool) (data, meta *diskFact
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", dev.Name(), err)
 		}
-		facts.Busy, facts.Sector = dev.busy, uint32(dev.sector)
+		facts.Busy, facts.Sector, facts.ZeroesAtOnce = dev.busy, uint32(dev.sector), disk.NewBlanker(dev.File, dev.size).IsPrompt()
 		return facts, nil
 	}
 	if data, err = look(d.data); err == nil {

@@ -168,9 +168,11 @@ func TestThinProvisioning(t *testing.T) {
 		volume, pool, status string
 		want                 provisioning
 	}{
-		{"thin 253:2 1", "thin-pool 253:0 253:1 8192 0 0", "thin 16 999", provisioning{zeroesStay: true, sparse: true}},
-		{"thin 253:2 1", "thin-pool 253:0 253:1 8192 0 0", "thin 1000 999", provisioning{zeroesStay: true, full: true}},
-		{"thin 253:2 1", "thin-pool 253:0 253:1 8192 0 0", "thin Fail", provisioning{zeroesStay: true}},
+		{"thin 253:2 1", "thin-pool 253:0 253:1 8192 0 0", "thin 16 999", provisioning{zeroesStay: true, isThin: true, sparse: true}},
+		{"thin 253:2 1", "thin-pool 253:0 253:1 8192 0 0", "thin 0 -", provisioning{zeroesStay: true, isThin: true, isEmpty: true, sparse: true}},
+		{"thin 253:2 1 8:16", "thin-pool 253:0 253:1 8192 0 0", "thin 0 -", provisioning{zeroesStay: true, sparse: true}},
+		{"thin 253:2 1", "thin-pool 253:0 253:1 8192 0 0", "thin 1000 999", provisioning{zeroesStay: true, isThin: true, full: true}},
+		{"thin 253:2 1", "thin-pool 253:0 253:1 8192 0 0", "thin Fail", provisioning{zeroesStay: true, isThin: true}},
 		{"thin 253:2 1", "thin-pool 253:0 253:1 8192 0 1 skip_block_zeroing", "thin 16 999", provisioning{showsOldData: true}},
 		{"thin 253:2 1", "", "thin 16 999", provisioning{}},
 		{"linear 253:2 0", "thin-pool 253:0 253:1 8192 0 0", "linear", provisioning{}},

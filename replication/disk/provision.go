@@ -26,6 +26,8 @@ type provisioning struct {
 	hasMap     bool // SEEK_DATA tells where its holes are.
 
 	showsOldData bool // It is known to lie in a thin pool that does not zero new chunks.
+	isThin       bool // It is a volume of a pool that does, and has no origin outside of that pool.
+	isEmpty      bool // It is such a volume, and no chunk of it is mapped.
 
 	// readProves is true if a discarded range that reads as zeroes once has no other data, as far as the
 	// layers of this machine tell. It is false for a mirror, for example.
@@ -146,10 +148,11 @@ func thinProvisioning(dev uint64, ask func(dev uint64, table bool) (mapperTarget
 	if slices.Contains(pool.words, "skip_block_zeroing") {
 		return provisioning{showsOldData: true}
 	}
-	p := provisioning{zeroesStay: true}
+	p := provisioning{zeroesStay: true, isThin: len(volume.words) == 2}
 	if status, err := ask(dev, false); err == nil && len(status.words) > 0 {
 		if mapped, err := strconv.ParseUint(status.words[0], 10, 64); err == nil {
 			p.sparse, p.full = mapped < volume.sectors, mapped >= volume.sectors
+			p.isEmpty = p.isThin && mapped == 0
 		}
 	}
 	return p

@@ -106,7 +106,7 @@ var rules = []rule{
 	{dir: "internal/notify/news", pure: true},
 	{dir: "internal/notify/notifyfile", allow: []string{unix}},
 	{dir: "internal/notify/teller", allow: []string{"internal/notify/news", "internal/notify/notifyfile", zerolog}},
-	{dir: "internal/provision", allow: append([]string{"replication/disk", "replication/state"}, toolParts...)},
+	{dir: "internal/provision", allow: append([]string{"replication/disk", "replication/state", "transport/ktls"}, toolParts...)},
 	{dir: "internal/provision/reshape", allow: []string{"replication/forecast"}, pure: true},
 	{dir: "internal/scrub", allow: []string{"control", "internal/gossip", "internal/health/logbook", "internal/scrub/...", "replication/checksum", "replication/look", "replication/unit", zerolog}},
 	{dir: "internal/scrub/mend", allow: []string{"golang.org/x/sync/semaphore", "replication/look", "replication/unit"}},

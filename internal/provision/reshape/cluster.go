@@ -100,6 +100,14 @@ func (n *Node) dropsCopy() bool {
 // keepsDisk reports whether the disk that the node has now is the wanted one.
 func (n *Node) keepsDisk() bool { return n.Wanted && n.Disk == n.WantedDisk && !n.Blank }
 
+func (n *Node) adds() bool { return n.change() < ReplaceDisk }
+
+// isRescued reports whether something is to be added to a cluster that is in need (rule 1).
+func (c *Cluster) isRescued() bool {
+	copies := len(c.names((*Node).isGood))
+	return !c.HasRecord && c.Quorum != forecast.Off && c.has((*Node).adds) && (copies == 1 || copies > 1 && !c.keepsQuorum(nil))
+}
+
 // keepsQuorum reports whether a Primary among the nodes that are present keeps its quorum. The node leaver, which may be
 // nil, has left in order.
 func (c *Cluster) keepsQuorum(leaver *Node) bool {

@@ -8,7 +8,8 @@
 //
 // These rules hold:
 //
-//  1. No step takes the last good copy, or a quorum that the cluster has.
+//  1. No step takes the last good copy, or a quorum that the cluster has. The exception is a rescue: a cluster without a
+//     record that has one good copy, or is below its quorum, takes all that adds to it. Without that it could never be whole again.
 //  2. No good copy is taken away while one that is to be added is missing.
 //  3. A plan keeps no state. Each of its prefixes leaves a cluster from which a new plan does the rest.
 //

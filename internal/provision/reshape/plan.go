@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/urbd/urbd/replication/forecast"
 )
 
 // Plan returns the stages that give the resource its wanted nodes and disks, or says why there is no safe way.
@@ -24,6 +26,9 @@ func Plan(now *Cluster) ([]Stage, error) {
 			return nil, err
 		}
 		stages = append(stages, stage)
+	}
+	if last := &stages[len(stages)-1]; last.Rescues && c.Redundancy != forecast.Off {
+		last.Steps = append(last.Steps, c.converge(c.names((*Node).takesPart), false)...)
 	}
 	// The disk of the node that resizes is the source of the new space. That should be the Primary's own.
 	if good := append(c.names(func(n *Node) bool { return n.Good && n.Primary }), c.names((*Node).isGood)...); c.Grows && len(good) > 0 {
@@ -72,8 +77,9 @@ func (c *Cluster) checkStart() error {
 		without = "without " + dropped
 	}
 	switch {
-	case !c.HasQuorum:
-		return fmt.Errorf("%s has no quorum %s, so the missing nodes may have newer data. Bring them back; 'urbdadm health %[1]s' says more", c.Resource, without)
+	case !c.HasQuorum && !(c.isRescued() && !c.has((*Node).dropsCopy)):
+		return fmt.Errorf("%s has no quorum %s, so the missing nodes may have newer data. Bring them back; 'urbdadm health %[1]s' says more.\n"+
+			"If their data are lost for good, run 'urbdadm primary --force %[1]s' on the node whose data count, and repeat this command", c.Resource, without)
 	case !c.has((*Node).isGood):
 		return fmt.Errorf("%s has no disk with current data %s. Bring back a node that has them; 'urbdadm health %[1]s' says more", c.Resource, without)
 	case !c.HasRecord && !c.has(func(n *Node) bool { return n.Primary && n.Present }) && c.has((*Node).dropsCopy):
@@ -84,8 +90,8 @@ func (c *Cluster) checkStart() error {
 
 // settle makes the first stage, and leaves c as that stage does.
 func (c *Cluster) settle() (Stage, error) {
-	stage := Stage{Change: Settle, Dropped: c.names((*Node).isDropped)}
-	if err := c.clone().bringBack(); err != nil { // A node may be back before the dropped ones are forgotten.
+	stage := Stage{Change: Settle, Dropped: c.names((*Node).isDropped), Rescues: c.isRescued()}
+	if err := c.clone().bringBack(); err != nil && !stage.Rescues { // A node may be back before the dropped ones are forgotten.
 		return stage, err
 	}
 	for i := range c.Nodes {
@@ -96,10 +102,10 @@ func (c *Cluster) settle() (Stage, error) {
 			c.remove(n)
 		}
 	}
-	if len(stage.Dropped) > 0 && !c.keepsQuorum(nil) {
+	if len(stage.Dropped) > 0 && !c.keepsQuorum(nil) && !stage.Rescues {
 		return stage, c.costsQuorum("the removal of " + strings.Join(stage.Dropped, " and "))
 	}
-	if err := c.bringBack(); err != nil {
+	if err := c.bringBack(); err != nil && !stage.Rescues {
 		return stage, err
 	}
 	hasSource := c.has((*Node).isGood)
@@ -109,21 +115,21 @@ func (c *Cluster) settle() (Stage, error) {
 		}
 	}
 	stage.Layout = c.layout()
-	stage.Steps = append(stage.Steps, c.converge(c.names((*Node).takesPart))...)
+	stage.Steps = append(stage.Steps, c.converge(c.names((*Node).takesPart), stage.Rescues)...)
 	return stage, nil
 }
 
-// bringBack connects the nodes that stay and are away.
-func (c *Cluster) bringBack() error {
+// bringBack connects the nodes that stay and are away. The error says that this costs quorum.
+func (c *Cluster) bringBack() (err error) {
 	for i := range c.Nodes {
 		if n := &c.Nodes[i]; n.takesPart() && n.Wanted && !n.Present {
 			isAtStake := !c.HasRecord && c.keepsQuorum(nil)
 			if n.Present = true; isAtStake && !c.keepsQuorum(nil) { // Its disk counts at once, and is no good copy yet.
-				return c.costsQuorum("the return of " + n.Name)
+				err = cmp.Or(err, c.costsQuorum("the return of "+n.Name))
 			}
 		}
 	}
-	return nil
+	return err
 }
 
 func (c *Cluster) remove(gone *Node) {
@@ -136,7 +142,7 @@ func (c *Cluster) remove(gone *Node) {
 
 // next returns the first stage that is safe, and the cluster after it.
 func (c *Cluster) next() (after *Cluster, stage Stage, refusal error) {
-	adds := c.has(func(n *Node) bool { return n.change() < ReplaceDisk })
+	adds := c.has((*Node).adds)
 	// A good disk is compared with all others before it goes, and for that all of them have to be good.
 	hasBadDisk := c.has(func(n *Node) bool { return n.change() != unchanged && n.Disk != "" && !n.Good })
 	for _, sparesGood := range []bool{adds || hasBadDisk, adds} {
@@ -159,8 +165,8 @@ func (c *Cluster) next() (after *Cluster, stage Stage, refusal error) {
 
 // changeNode makes the stage for a node of c, and leaves c as that stage does.
 func (c *Cluster) changeNode(n *Node) (Stage, error) {
-	stage := Stage{Change: n.change(), Node: n.Name}
-	if err := c.passThrough(n, stage.Change); err != nil {
+	stage := Stage{Change: n.change(), Node: n.Name, Rescues: n.adds() && c.isRescued()}
+	if err := c.passThrough(n, stage); err != nil {
 		return stage, err
 	}
 	if err := c.takeSlots(); err != nil {
@@ -177,21 +183,21 @@ func (c *Cluster) changeNode(n *Node) (Stage, error) {
 		order = append(order, n.Name)
 	}
 	stage.Layout = c.layout()
-	stage.Steps = append(stage.Steps, c.converge(order)...)
+	stage.Steps = append(stage.Steps, c.converge(order, stage.Rescues)...)
 	return stage, nil
 }
 
 // passThrough takes n through the states that a change gives it, and refuses if the cluster could not bear one of them.
-func (c *Cluster) passThrough(n *Node, change Change) error {
+func (c *Cluster) passThrough(n *Node, stage Stage) error {
 	// Under a record, a newcomer counts only when it is a voter, and the good disks that were enough stay enough.
-	isHarmless := c.HasRecord && change < ReplaceDisk
+	isHarmless := c.HasRecord && n.adds() || stage.Rescues
 	keeps := true
 	check := func(leaver *Node) { keeps = keeps && (isHarmless || c.keepsQuorum(leaver)) }
 	n.Good = false
 	if !c.has((*Node).isGood) {
 		return fmt.Errorf("%s has the only good copy of %s. Add another disk first, or wait until one is UpToDate", n.Name, c.Resource)
 	}
-	if change == Leave {
+	if stage.Change == Leave {
 		n.Present = false
 		check(n)
 		c.remove(n)
@@ -232,12 +238,14 @@ func (c *Cluster) takeSlots() error {
 	return nil
 }
 
-// converge returns the steps that make c true on the named nodes, in their order.
-func (c *Cluster) converge(order []string) (steps []Step) {
+// converge returns the steps that make c true on the named nodes, in their order. In a rescue a disk that waits for
+// its resync must not raise the number of good disks that are needed, or I/O would wait for that resync.
+func (c *Cluster) converge(order []string, isRescue bool) (steps []Step) {
 	skips := c.names(func(n *Node) bool { return n.Disk != "" && !n.Good && !n.keepsDisk() })
 	for _, action := range []Action{Configure, Adjust} {
 		for _, name := range order {
-			steps = append(steps, Step{Action: action, Node: name, SkipDisk: action == Adjust && slices.Contains(skips, name)})
+			steps = append(steps, Step{Action: action, Node: name, SkipDisk: action == Adjust && slices.Contains(skips, name),
+				WaivesRedundancy: action == Adjust && isRescue && c.Redundancy != forecast.Off})
 		}
 	}
 	steps = append(steps, c.await())

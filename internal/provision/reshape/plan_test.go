@@ -204,6 +204,7 @@ func (w *world) lacksCopy() bool {
 // play does at most limit steps of a plan, checks the rules of doc.go after each, and reports whether the plan has ended.
 func (w *world) play(stages []Stage, limit int) (isDone bool, err error) {
 	for _, stage := range stages {
+		isInNeed := stage.Change < ReplaceDisk && (w.copies() == 1 || !w.hasQuorum())
 		for _, s := range stage.Steps {
 			if limit--; limit < 0 {
 				return false, nil
@@ -216,7 +217,7 @@ func (w *world) play(stages []Stage, limit int) (isDone bool, err error) {
 				return false, fmt.Errorf("%+v takes the last good copy", s)
 			case w.copies() < copies && lacked:
 				return false, fmt.Errorf("%+v takes a copy before another one is added", s)
-			case hadQuorum && !w.hasQuorum():
+			case hadQuorum && !w.hasQuorum() && !isInNeed:
 				return false, fmt.Errorf("%+v costs quorum", s)
 			}
 		}
@@ -238,7 +239,7 @@ func (w *world) checkWish() error {
 	return nil
 }
 
-// No prefix of a plan costs quorum or the last copy, and after any prefix a new plan does the rest.
+// No prefix of a plan costs the last copy, or quorum except in a rescue, and after any prefix a new plan does the rest.
 func TestPlan_AnyPrefix(t *testing.T) {
 	seen := map[Change]int{}
 	for seed := range *seeds {
@@ -291,6 +292,11 @@ func clusterOf(text string) *Cluster {
 
 func TestPlan_Cases(t *testing.T) {
 	lose := func(n *Node) { n.Reachable, n.Configured, n.Present, n.Good = false, false, false, false }
+	forced := func(c *Cluster) {
+		lose(&c.Nodes[1])
+		lose(&c.Nodes[2])
+		c.HasRecord, c.Redundancy = false, forecast.Majority
+	}
 	const replaceB = "a:x>x b:x> c:->- d:>x"
 	for _, c := range []struct {
 		nodes  string
@@ -309,6 +315,12 @@ func TestPlan_Cases(t *testing.T) {
 		{replaceB, func(c *Cluster) { c.Nodes[0].Slots, c.Nodes[0].SlotHolders = 1, []string{"b"}; lose(&c.Nodes[1]) }, "[b] d"},
 		{"a:x>x b:x>y c:->-", func(c *Cluster) { c.Redundancy = 2 }, "I/O would stop"},
 		{"a:x>x b:x>y c:->x", func(c *Cluster) { c.Redundancy = 2 }, "[] c b"},
+		{"a:x>x b:x> c:x> d:>x e:>x", forced, "[b c] d e"},
+		{"a:x>x b:x>x c:x>x", func(c *Cluster) {
+			forced(c)
+			c.HasQuorum, c.Nodes[1].Reachable, c.Nodes[2].Reachable = false, true, true
+		}, "[] b c"},
+		{"a:x>x b:x> c:x> d:>x", func(c *Cluster) { forced(c); c.HasQuorum = false }, "no quorum without b and c"},
 		{"a:x> b:x>x c:->x", func(*Cluster) {}, "it is Primary"},
 	} {
 		cluster := clusterOf(c.nodes)

@@ -21,6 +21,7 @@ type Stage struct {
 	Change  Change
 	Node    string   // It is empty for Settle.
 	Dropped []string // Settle removes these nodes.
+	Rescues bool     // The stage adds to a cluster that is in need, so I/O may wait until the new node has connected.
 	Layout  Layout   // The configuration that Configure writes.
 	Steps   []Step
 }
@@ -46,6 +47,8 @@ type Step struct {
 
 	// SkipDisk keeps Adjust from attaching a disk that is going to be given up. That disk may be dead.
 	SkipDisk bool
+	// WaivesRedundancy has Adjust leave quorum-minimum-redundancy off until the next Adjust. The file keeps the option.
+	WaivesRedundancy bool
 
 	// Await waits until the nodes of Connected reach each other, and those of Good are UpToDate.
 	Connected, Good []string
