@@ -1,13 +1,13 @@
 package provision
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/urbd/urbd/internal/cli/refusal"
 	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/replication/disk"
@@ -56,7 +56,7 @@ func (p *plan) checkZeroes() error {
 	case p.prepared(source):
 		return fmt.Errorf("an earlier run has prepared the disks without zeroing them. Repeat it with --keep-data, or run 'urbdadm destroy %s' first", p.spec.Resource)
 	}
-	return errors.New("the nodes with disks have an older release, which cannot zero them. Upgrade one of them, or add --keep-data HOST to use a disk as it is")
+	return refusal.Because("the nodes with disks have an older release, which cannot zero them.").Then("Upgrade one of them, or add --keep-data HOST to use a disk as it is.")
 }
 
 // showZeroes says how long the zeroes take, if a disk has to write them.
