@@ -16,7 +16,7 @@ import (
 // value in JSON. A note may be lost, so its sender repeats it for as long as it matters. A topic or a field that the
 // receiver does not know is ignored.
 
-// topic says what a note is about. The numbers are on the wire.
+// topic says what a note is about. The numbers are on the wire, and engine.TopicOpening is one of them.
 type topic byte
 
 const (

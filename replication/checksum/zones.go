@@ -63,12 +63,13 @@ func (g *Guard) setStale(region uint64, isStale bool) {
 	}
 }
 
-// Prepare opens the region of a byte that is about to be written, so that the write waits less. It is not called from within
-// the Host's methods.
-func (g *Guard) Prepare(off uint64) {
-	if !g.isStopped && off < g.plan.Start && g.openZone(off/RegionBytes) {
+// Prepare opens the region of a byte that is about to be written, so that the write waits less. It reports whether the region
+// was closed. It is not called from within the Host's methods.
+func (g *Guard) Prepare(off uint64) (wasClosed bool) {
+	if wasClosed = !g.isStopped && off < g.plan.Start && g.openZone(off/RegionBytes); wasClosed {
 		g.wake()
 	}
+	return wasClosed
 }
 
 // openZone has the zone of a region opened, and reports whether that makes a write of the label due.

@@ -26,9 +26,7 @@ func (e *Engine) start(fx *replication.Effects) {
 		e.startDisk(&fx.Disk[i])
 	}
 	for _, w := range fx.Coming {
-		if s := e.volume(w.Vol).sums; s != nil {
-			s.guard.Prepare(w.Sector.Bytes())
-		}
+		e.prepare(w)
 	}
 	for i := range fx.Answers { // The Guard has seen the writes of these effects by now.
 		e.hear(&fx.Answers[i])

@@ -38,7 +38,11 @@ func (e *Engine) SendNote(ctx context.Context, node uint8, note []byte) error {
 }
 
 func (c *conn) takeNote(p *wire.Packet) {
-	if c.e.cfg.Note != nil && c.e.core.TradesNotes(c.node) {
+	switch {
+	case !c.e.core.TradesNotes(c.node):
+	case len(p.Bytes) > 0 && p.Bytes[0] == TopicOpening:
+		c.e.takeOpening(p.Bytes)
+	case c.e.cfg.Note != nil:
 		c.e.cfg.Note(c.node, bytes.Clone(p.Bytes))
 	}
 }

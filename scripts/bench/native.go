@@ -47,8 +47,8 @@ func natively(ctx context.Context, o options) error {
 }
 
 // largeNatively runs the benchmarks of large volumes, resyncs, scrubs, dead nodes and many resources. What follows
-// "large/" in -run chooses among Attach, RandomWrites/memory, RandomWrites/disk, Checksums, NewVolume, Idle, SlowDisk,
-// BesideWrites, Backup, View, Scrub, DeadNode, FailOver, FarCopy, SingleFault, Many and Witness.
+// "large/" in -run chooses among Attach, RandomWrites/memory, RandomWrites/disk, Checksums, Scattered, NewVolume, Idle,
+// SlowDisk, BesideWrites, Backup, View, Scrub, DeadNode, FailOver, FarCopy, SingleFault, Many and Witness.
 func largeNatively(ctx context.Context, o options) error {
 	which := cmp.Or(strings.TrimPrefix(o.run, large+"/"), ".")
 	test := func(pkg string, args ...string) *exec.Cmd {

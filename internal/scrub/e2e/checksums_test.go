@@ -3,13 +3,17 @@ package e2e
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/urbd/urbd/internal/health"
+	"github.com/urbd/urbd/replication/md"
+	"github.com/urbd/urbd/replication/md/mdfile"
 	"github.com/urbd/urbd/scripts/lab"
 	"github.com/urbd/urbd/scripts/test/native"
+	"github.com/urbd/urbd/scripts/test/native/fault"
 )
 
 // awaitChecksums waits until health has counted the checksums of a node's disk, and they meet a condition.
@@ -78,4 +82,39 @@ func TestTwoDisksWithChecksums(t *testing.T) {
 	scrub(t, alpha, r0, 1, "it fails its checksum on alpha and beta; no disk has a good copy", "--copy-out 2097152")
 	scrub(t, alpha, "r0 --give-up 2097152", 0, "is given up")
 	diskHas(t, 2*mib, make([]byte, block), alpha, beta)
+}
+
+// The write cannot have left the Primary, whose activity log hangs.
+func TestThePeerOpensItsRegionBesideThePrimarysLog(t *testing.T) {
+	c := native.New(t, native.Options{DiskMB: 20, Checksums: true, Faults: true})
+	alpha, beta := c.Nodes[0], c.Nodes[1]
+	promote(t, alpha)
+	volume := open(t, c, 0)
+	must(t, volume.Do(native.Read, 0, 0, make([]byte, block)))
+	if isRegionOpen(t, beta) {
+		t.Fatal("the region is open before any write")
+	}
+	must(t, alpha.Disk(0).Fault().Set(fault.DiskFault{Hang: true}))
+	written := make(chan error, 1)
+	go func() { written <- volume.Do(native.Write, 0, 0, pattern(0, block)) }()
+	lab.Eventually(t, patience, "beta opens the region", func() error {
+		if !isRegionOpen(t, beta) {
+			return errors.New("its label has no open region")
+		}
+		return nil
+	})
+	diskHas(t, 0, make([]byte, block), beta)
+	must(t, alpha.Disk(0).Fault().Set(fault.DiskFault{}))
+	must(t, <-written)
+}
+
+func isRegionOpen(t *testing.T, n *native.Node) bool {
+	t.Helper()
+	store, err := n.Disk(0).Store()
+	must(t, err)
+	defer store.Close()
+	meta, err := mdfile.Open(mdfile.Place{Device: store, Placement: md.Internal, Capacity: 20 * mib})
+	must(t, err)
+	sums := meta.StoredSums()
+	return sums != nil && sums.IsOpen(0)
 }
