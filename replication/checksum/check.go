@@ -209,7 +209,7 @@ func (g *Guard) fillIn(o *op) (lacks bool) {
 		case o.kind != Learn || o.cannotLearn || o.spoiled.has(block):
 			lacks = true
 		default:
-			g.setSum(o.pageOf(block), block, learntOf(data))
+			g.learn(o.pageOf(block), block, data)
 		}
 	}
 	return lacks

@@ -122,7 +122,7 @@ func (g *Guard) noteSettled(o *op) {
 		g.endRecheck(o)
 	}
 	for block := range q.each(q.agreed &^ spoiled) {
-		g.setSum(o.pageOf(block), block, learntOf(o.brought(block)))
+		g.learn(o.pageOf(block), block, o.brought(block))
 	}
 	for block := range q.each(q.outvoted &^ spoiled) {
 		g.setSum(o.pageOf(block), block, q.sums[block-q.First])
@@ -154,9 +154,9 @@ func (g *Guard) askNext(o *op) bool {
 		p := o.pageOf(block)
 		switch isDisputed := q.differing&bit != 0; {
 		case next.Final&bit != 0 && !isDisputed:
-			g.setSum(p, block, learntOf(o.brought(block)))
+			g.learn(p, block, o.brought(block))
 			continue
-		case isDisputed || p.sumOf(block).isMark(): // A hint stays as evidence for a disk that is away.
+		case isDisputed || p.sumOf(block).isMark() && p.sumOf(block).judge(o.brought(block), true) != isEmpty: // A hint stays as evidence for a disk that is away.
 			g.setSum(p, block, lacking)
 			q.hasDispute = q.hasDispute || isDisputed
 		}

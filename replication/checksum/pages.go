@@ -155,6 +155,11 @@ func (g *Guard) setSum(p *slot, block uint64, sum Sum) {
 	}
 }
 
+// learn gives a block the sure entry of the data that were read from it.
+func (g *Guard) learn(p *slot, block uint64, data []byte) {
+	g.setSum(p, block, p.sumOf(block).learnt(data))
+}
+
 func (x *index) count(page int, sum Sum, more int) {
 	if sum.isOfData() {
 		x.known[page] += uint16(more)

@@ -48,19 +48,22 @@ func (s Sum) isOfData() bool { return !s.isMark() && s != ofZeroes }
 
 func isZero(block []byte) bool { return [BlockBytes]byte(block) == [BlockBytes]byte{} }
 
-// learntOf returns what a page gets for a block that was read, and not written.
-func learntOf(block []byte) Sum {
-	if isZero(block) {
-		return discarded
+// learnt returns the entry that follows s for a block that was read, and not written.
+func (s Sum) learnt(block []byte) Sum {
+	switch {
+	case !isZero(block):
+		return Of(block).unlessMark()
+	case s == Unknown:
+		return Unknown
 	}
-	return Of(block).unlessMark()
+	return discarded
 }
 
 // verdict is what a page says about the data of a block.
 type verdict uint8
 
 const (
-	isEmpty verdict = iota // The block is zero, and has no sum. That is no evidence against another copy.
+	isEmpty verdict = iota // The block is zero, and was never written. That is no evidence against another copy.
 	isVouched
 	isInDoubt
 	isRotten
@@ -68,7 +71,7 @@ const (
 
 func (s Sum) judge(block []byte, isSure bool) verdict {
 	switch {
-	case s == Unknown && isZero(block):
+	case s == Unknown && isSure && isZero(block): // As a hint it says nothing, because the block may have been written since.
 		return isEmpty
 	case s == discarded && isZero(block), !s.isMark() && s == Of(block):
 		return isVouched

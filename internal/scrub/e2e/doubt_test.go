@@ -438,3 +438,16 @@ func TestAnAcceptedDiskHasItsRotMended(t *testing.T) {
 		awaitOnAllDisks(t, c, at, pattern(at, block))
 	}
 }
+
+// Only beta has stored the checksums. So after its crash alpha has no entry for a block that has turned into zeroes.
+func TestZeroesWithoutAnEntryAreInDoubtAfterACrash(t *testing.T) {
+	c := native.New(t, native.Options{DiskMB: 20, Checksums: true})
+	alpha, beta := c.Nodes[0], c.Nodes[1]
+	fill(t, c, 2).Close()
+	beta.Upgrade()
+	c.InSync()
+	cutPower(c, func() { put(t, alpha.Disk(0), make([]byte, block), mib) })
+	up(t, c)
+	serves(t, c, 0, mib, pattern(mib, block))
+	awaitOnAllDisks(t, c, 0, pattern(0, 2*mib))
+}
