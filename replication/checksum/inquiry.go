@@ -29,6 +29,7 @@ const mostReads = 3
 type inquiry struct {
 	isBegun bool
 	left    blocks // These have not had their turn.
+	singles blocks // These have a turn each, because a question about all of them has brought nothing.
 	look.Doubt
 	question look.Question
 	theirs   Opinion // What the node of the question has said. The bits are those of the Doubt.
@@ -106,8 +107,12 @@ func (g *Guard) inquire(o *op) (isWaiting, hasEnded bool) {
 		if q.left.isEmpty() {
 			break
 		}
-		q.Doubt, q.question, q.differing = o.doubtIn(q.left), look.Question{}, 0
-		q.left.first += look.QuestionBlocks
+		turn := blocks{q.left.first, q.left.first + look.QuestionBlocks}
+		if q.singles.has(turn.first) {
+			turn = oneBlock(turn.first)
+		}
+		q.Doubt, q.question, q.differing = o.doubtIn(turn.within(q.left)), look.Question{}, 0
+		q.left.first = turn.end
 	}
 	return false, true
 }
@@ -207,6 +212,8 @@ func (g *Guard) Hear(id uint64, opinion, data []byte) {
 		o.hearOpinion(asked, opinion)
 	} else if wantedData && uint64(len(data)) >= size && xxh3.Hash(data[:size]) == q.hash {
 		o.compare(asked, data)
+	} else if asked.end-asked.first > 1 { // A change of any block in that range spoils the answer for all.
+		q.singles, q.left.first, q.Blocks = blocks{q.First, q.left.first}, q.First, 0
 	}
 	g.resume(o)
 	g.wake()

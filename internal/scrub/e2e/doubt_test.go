@@ -451,3 +451,25 @@ func TestZeroesWithoutAnEntryAreInDoubtAfterACrash(t *testing.T) {
 	serves(t, c, 0, mib, pattern(mib, block))
 	awaitOnAllDisks(t, c, 0, pattern(0, 2*mib))
 }
+
+// The target of the resync refuses a question about three blocks, because the middle one has been written since the crash.
+func TestAWrittenNeighbourLetsNoRotOut(t *testing.T) {
+	c, alpha, beta := storedPair(t, native.Options{})
+	cutPower(c, func() { put(t, alpha.Disk(0), rotten(1), mib, mib+2*block) })
+	beta.Run("urbdadm", "up", r0)
+	beta.Run("urbdadm", "pause-sync", r0)
+	alpha.Run("urbdadm", "up", r0)
+	alpha.Await("a paused resync", func(s *native.Status) bool {
+		return s.Peers[beta.Name] != nil && s.Peers[beta.Name].Volumes["0"].Replication == "PausedSyncS"
+	})
+	promote(t, alpha)
+	write(t, c, 0, mib+block, pattern(mib+block, block))
+	volume, got := open(t, c, 0), make([]byte, 3*block)
+	must(t, volume.Do(native.Read, 0, mib, got))
+	if !bytes.Equal(got, pattern(mib, 3*block)) {
+		t.Errorf("alpha serves %x… and %x…", got[:4], got[2*block:][:4])
+	}
+	beta.Run("urbdadm", "resume-sync", r0)
+	c.InSync()
+	awaitOnAllDisks(t, c, 0, pattern(0, filled))
+}
