@@ -210,6 +210,9 @@ func (s *storedSums) hadGoodCopyInReach(r *guardedIO, block unit.Bit) bool {
 		ours.Disk != state.UpToDate || (block+1).Sector() > ours.Size {
 		return false
 	}
+	if slices.ContainsFunc(w.Nodes, func(n *Node) bool { return n != v.n && n.Core != nil && n.Core.Primary() }) && v.n.Core.Primary() {
+		return false // Beside two Primaries only an equal copy counts.
+	}
 	isQuiet := func(o *Volume) bool {
 		return o.sums != nil && o.Disk() == state.UpToDate && !o.disk.ill() && slices.Max(o.disk.ledger.writtenAt[first:end]) < r.begunAt-quietFor
 	}
