@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/urbd/urbd/internal/service/servicefile"
 	"github.com/urbd/urbd/scripts/lab"
 	"github.com/urbd/urbd/scripts/lab/servicelab"
 	"github.com/urbd/urbd/scripts/test/native"
@@ -85,4 +86,43 @@ func TestSingleNodeWithLUKSAndAPassword(t *testing.T) {
 	t.Log("The mapping is closed between the unmount and the demotion.")
 	alpha.Sh("echo hello >/srv/db/hello; urbdadm service db stop")
 	expect(t, alpha.Sh("cat /run/mapper.log; urbdadm role db"), "open\nclose as Primary\nSecondary\n")
+}
+
+// A service starts anew on a single node, outlasts a reboot, and runs on while the node grows into a cluster.
+func TestSingleNodeGrows(t *testing.T) {
+	needWayBack(t)
+	all := singleNode(t, "alpha", "beta", "gamma")
+	alpha, beta := all[0], all[1]
+	all.WatchAddress(servicelab.Address)
+	alpha.Sh(withKey + " --check 'true hunter2'; echo hello >/srv/db/hello; sync /srv/db/hello; urbdadm backup db /srv/backup")
+	alpha.Sh("urbdadm service db remove --yes; systemctl disable --now urbd@db; rm /etc/urbd.conf /dev/drbd1; dd if=/dev/zero of=/dev/sdb bs=1M count=16 conv=fsync")
+	expect(t, alpha.Sh("urbdadm init db alpha:/dev/sdb --from /srv/backup"), "CHECK IS LEFT OUT", "--key-file 0:/etc/db.key", "--check 'true SECRET'")
+	expect(t, alpha.Sh("urbdadm service db resume"), "runs on alpha")
+	alpha.CutPower()
+	alpha.Shell("rm -r /dev/mapper; chmod 644 " + servicefile.Path(db)) // A real /dev does not last, and 0.5 has left such a file.
+	all.Each((*servicelab.Machine).Boot)
+	alpha.AwaitPhase(db, servicefile.Running)
+	expect(t, alpha.Sh("stat -c %a "+servicefile.Path(db)), "600")
+
+	before := invocation(alpha)
+	expect(t, alpha.Sh("urbdadm apply db alpha:/dev/sdb beta:/dev/sdb"), "beta has got the service")
+	expect(t, alpha.Sh("urbdadm apply db alpha:/dev/sdb beta:/dev/sdb gamma:none"), "gamma has got the service")
+	awaitMatch(t, alpha, "urbdadm may-stop", "^Yes")
+	if now := invocation(alpha); now != before {
+		t.Errorf("the unit was %q, and is %q", before, now)
+	}
+
+	t.Log("A node with a wrong key is not counted on.")
+	beta.Sh("printf wrong >/etc/db.key")
+	awaitMatch(t, alpha, "urbdadm may-stop", "^No.*does not open LUKS")
+	beta.Sh("printf 'the right key' >/etc/db.key")
+	awaitMatch(t, alpha, "urbdadm may-stop", "^Yes")
+
+	t.Log("A mapping that stays busy holds up only its own node, which closes it after the forced demotion.")
+	alpha.Sh("touch /run/busy; systemctl kill -s KILL app")
+	beta.AwaitPhase(db, servicefile.Running)
+	expect(t, beta.Sh("cat /srv/db/hello"), "hello")
+	alpha.Sh("rm /run/busy")
+	alpha.AwaitPhase(db, servicefile.Standby)
+	expect(t, alpha.Sh("cat /run/mapper.log"), "open\nclose as Secondary\n")
 }
