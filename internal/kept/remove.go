@@ -37,6 +37,9 @@ func (roots Roots) Forget(name string, minors []int) error {
 	}
 	isOfOther := func(f File) bool { return f.Resource != name && !slices.Contains(minors, f.Minor) }
 	err := removeAll(slices.DeleteFunc(roots.Find("", isRemoved), isOfOther))
+	if err == nil { // A handler that still runs may have written its note meanwhile. Now that ConfigLink is gone, it removes that itself.
+		err = removeAll(roots.Find(name, func(r *Row) bool { return r == Handlers }))
+	}
 	for _, f := range roots.Find(name, isSpared) {
 		_ = syscall.Rmdir(f.Path) // This fails if there are saved blocks.
 	}

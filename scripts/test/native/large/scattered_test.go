@@ -56,6 +56,7 @@ func (s scatter) do(volume int, command uint16, offsets []int64, depth int) floa
 // attachAnew leaves all regions closed, and no checksum in memory. The disks play a profile from the attach on.
 func (s scatter) attachAnew(p lab.Profile) {
 	s.Play(p.Instant())
+	s.Nodes[0].Run("urbdadm", "secondary", r0) // Otherwise a resync may follow, which reads the checksums.
 	s.Each(func(n *native.Node) { n.Run("urbdadm", "down", r0) })
 	s.Play(p)
 	s.Each(func(n *native.Node) { n.Run("urbdadm", "up", r0) })
