@@ -74,6 +74,7 @@ type survey struct {
 	Restore control.Restore // The last one, if the resource is up.
 
 	Disk, MetaDisk *diskFacts // nil where the node has none
+	ZeroesAtOnce   bool       `json:",omitzero"` // Disk need not write each block to read as zeroes.
 }
 
 // diskFacts is what a block device holds.
@@ -81,8 +82,6 @@ type diskFacts struct {
 	Size   uint64 // bytes
 	Sector uint32 // bytes of a logical block
 	Busy   bool   // It is mounted, or somebody else has claimed it.
-
-	ZeroesAtOnce bool `json:",omitzero"` // It need not write each block to read as zeroes.
 
 	Content       string // what its data are called; empty if none were found
 	ContentSize   uint64 // bytes from its start that the data take; 0 if that is not known

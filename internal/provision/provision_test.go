@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/urbd/urbd/control/config"
+	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/md/mdtest"
 )
@@ -166,5 +167,17 @@ func TestPlaceFor(t *testing.T) {
 		if file, include := placeFor("r", "/etc/drbd.conf", []byte(text)); file+" "+include != want {
 			t.Errorf("%s: %s %s", text, file, include)
 		}
+	}
+}
+
+func TestThePlanSaysHowLongZeroesTake(t *testing.T) {
+	p := planOf(t, 2, "192.0.2.")
+	for _, m := range p.members {
+		m.level, m.Disk.Size, m.ZeroesAtOnce = release.Level06, 720e9, m.Name == "a"
+	}
+	var said strings.Builder
+	p.showZeroes(&said)
+	if want := "/dev/sdb of b may have to write each of its zeroes. That takes 1h0m0s at 200 MB/s. With --keep-data a"; !strings.HasPrefix(said.String(), want) {
+		t.Errorf("the plan says %q, want %q", said.String(), want)
 	}
 }

@@ -41,6 +41,7 @@ func (a *agent) takeSurvey() (*survey, error) {
 		return nil, err
 	}
 	defer disks.close()
+	s.ZeroesAtOnce = disks.data != nil && disk.NewBlanker(disks.data.File, disks.data.size).IsPrompt()
 	s.Disk, s.MetaDisk, err = a.examineDisks(disks, s.Existing != "")
 	return s, err
 }
@@ -267,7 +268,7 @@ func (a *agent) examineDisks(d nodeDisks, configured bool) (data, meta *diskFact
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", dev.Name(), err)
 		}
-		facts.Busy, facts.Sector, facts.ZeroesAtOnce = dev.busy, uint32(dev.sector), disk.NewBlanker(dev.File, dev.size).IsPrompt()
+		facts.Busy, facts.Sector = dev.busy, uint32(dev.sector)
 		return facts, nil
 	}
 	if data, err = look(d.data); err == nil {

@@ -64,7 +64,7 @@ func (p *plan) showZeroes(w io.Writer) {
 	var slowest *member
 	for _, part := range p.parts() {
 		for _, m := range part.members {
-			if part.zeroes(m) && !m.Disk.ZeroesAtOnce && (slowest == nil || m.Disk.Size > slowest.Disk.Size) {
+			if part.zeroes(m) && !m.ZeroesAtOnce && (slowest == nil || m.Disk.Size > slowest.Disk.Size) {
 				slowest = m
 			}
 		}
@@ -88,12 +88,13 @@ type preparation struct {
 	err     error
 }
 
-// prepareDisks has all disks do their zeroes side by side, a piece in each round, and then make their meta data.
+// prepareDisks has all disks do their zeroes side by side, a piece in each round, and then make their meta data. stepStart
+// makes those of a first volume that needs no zeroes.
 func (p *plan) prepareDisks(out io.Writer) error {
 	var open []*preparation
 	for _, part := range p.parts() {
 		for _, m := range part.members {
-			if m.Disk != nil {
+			if part.zeroes(m) || part != p {
 				open = append(open, &preparation{member: m, request: part.request(stepMeta, m)})
 			}
 		}
