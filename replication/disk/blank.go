@@ -94,15 +94,15 @@ func (b *Blanker) zero(off, n uint64) error {
 
 // zeroOverData writes zeroes only over other data, because the device may be thin.
 func (b *Blanker) zeroOverData(from, end uint64) error {
-	fd, chunk, zeroes := int(b.f.Fd()), make([]byte, blankingChunk), make([]byte, blankingChunk)
+	chunk, zeroes := make([]byte, blankingChunk), make([]byte, blankingChunk)
 	for at := from; at < end; at += blankingChunk {
 		n := min(blankingChunk, end-at)
 		if _, err := b.f.ReadAt(chunk[:n], int64(at)); err == nil && bytes.Equal(chunk[:n], zeroes[:n]) {
 			continue
 		}
-		if err := unix.Fallocate(fd, unix.FALLOC_FL_ZERO_RANGE, int64(at), int64(n)); err != nil {
+		if _, err := b.f.WriteAt(zeroes[:n], int64(at)); err != nil {
 			return err
 		}
 	}
-	return unix.Fadvise(fd, int64(from), int64(end-from), unix.FADV_DONTNEED)
+	return unix.Fadvise(int(b.f.Fd()), int64(from), int64(end-from), unix.FADV_DONTNEED)
 }
