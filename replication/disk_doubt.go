@@ -50,7 +50,10 @@ func (c *Core) Prospect(vol uint16, doubt look.Doubt) (next look.Prospect) {
 		if p == nil || p.client() {
 			continue
 		}
-		next.Final = d.blocksWhere(doubt.First, next.Final, func(bit unit.Bit) bool { return p.isOwed(bit) && !p.mayBeAlike(bit) })
+		// A running resync may have sent a block before it has rotted, and still have its bit.
+		willGetOurs := func(bit unit.Bit) bool { return p.isOwed(bit) && !p.mayBeAlike(bit) && !p.repl.IsSource() }
+		next.Final = d.blocksWhere(doubt.First, next.Final, willGetOurs)
+		next.OutlastsCrash = next.OutlastsCrash || p.isInSync() && p.takesQuestions() && p.answersAfterAllDisks()
 		if nodes.Set(doubt.Asked)&p.conn.node() != 0 || !p.takesQuestions() {
 			continue
 		}

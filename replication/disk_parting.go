@@ -66,8 +66,11 @@ func (p *PeerDevice) compareAtParting() likeness {
 // mayBeAlike reports whether the peer's copy of a block may be as right as ours, although the disks are not in sync.
 func (p *PeerDevice) mayBeAlike(bit unit.Bit) bool {
 	d := p.dev
-	answersAfterAllDisks := p.conn.net.Protocol == ProtocolC && !d.c.cfg.LocalFlush
-	return p.likeness != wasUnlike && answersAfterAllDisks && !d.parting.HasMetWriter && d.parting.IsUnchanged(p.conn.node(), bit)
+	return p.likeness != wasUnlike && p.answersAfterAllDisks() && !d.parting.HasMetWriter && d.parting.IsUnchanged(p.conn.node(), bit)
+}
+
+func (p *PeerDevice) answersAfterAllDisks() bool {
+	return p.conn.net.Protocol == ProtocolC && !p.dev.c.cfg.LocalFlush
 }
 
 // isUnchangedSinceParting is the target's part of that, for the range of a request.

@@ -24,6 +24,8 @@ const (
 	roundEvery = 30 * time.Second
 	// surveyRest says how much longer than the read of a region's index a survey rests after it.
 	surveyRest = 4
+	// mostAhead is for how much of a volume the checksums are read without a rest. That takes a spinning disk seven seconds.
+	mostAhead = 1 << 40
 
 	// A page whose copies differ, or about which no peer can be asked, is tried again after pauses that grow up to these.
 	longestDisputePause = 10 * time.Minute
@@ -140,6 +142,7 @@ func (s *learner) latestChance() chance {
 }
 
 func (s *learner) run(ctx context.Context) {
+	s.readAhead(ctx)
 	pages, err := s.survey(ctx) // This one completes the figures of health.
 	for isLeft := err != nil || len(pages) > 0; s.awaitRound(ctx, isLeft) == nil; {
 		if isLeft, err = s.round(ctx); err != nil && ctx.Err() == nil {
@@ -167,6 +170,17 @@ func (s *learner) awaitRound(ctx context.Context, isLeft bool) error {
 		}
 	}
 	return pause.For(ctx, learnAfter)
+}
+
+// readAhead fills the disk's cache of checksums. After an error each request reads what it needs, and meets that error itself.
+func (s *learner) readAhead(ctx context.Context) {
+	for at := uint64(0); at < min(s.sums.Bytes, mostAhead); {
+		result, err := s.k.res.AskSums(ctx, s.volume, checksum.ReadAhead, at)
+		if err != nil {
+			return
+		}
+		at = result.Next
+	}
 }
 
 // survey returns the offsets of the pages that lack checksums.

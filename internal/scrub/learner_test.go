@@ -52,6 +52,9 @@ func (m member) AskSums(_ context.Context, _ uint32, kind checksum.Kind, offset 
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := &c.sums[m.self]
+	if kind == checksum.ReadAhead {
+		return checksum.Result{Next: s.Bytes}, nil
+	}
 	if kind == checksum.Survey {
 		s.surveys, result.Next = s.surveys+1, s.Bytes
 	} else {

@@ -53,7 +53,7 @@ type region struct {
 	writing  int  // Its pages that are being written.
 	isListed bool // The storer has it in one of its lists.
 	isVoid   bool // The disk has no index of it, and none is due.
-	// isStranger says that its index was overwritten, or has never been written over older data. A hint that fits shows which.
+	// isStranger says that its index was overwritten, or has never been written over older data. Its blocks may show which.
 	isStranger bool
 }
 
@@ -69,6 +69,7 @@ type cache struct {
 	spare   []*slot
 
 	pagesWriting int
+	evictions    uint64 // A move counts as one.
 
 	hasAllIndexes bool // A region that is not in memory has no index under this seal.
 }
@@ -194,7 +195,7 @@ func (g *Guard) release(o *op) {
 	for i := range o.edges {
 		if e := &o.edges[i]; e.Mem != nil {
 			g.free = append(g.free, e.Mem)
-			e.Mem, e.isUnreadable = nil, false
+			e.Mem, e.isRead, e.isShared = nil, false, false
 		}
 	}
 }

@@ -37,9 +37,14 @@ func (g *Guard) watch(o *op) {
 	g.changing = append(g.changing, change{o.touched, o})
 }
 
-// spoil keeps a request from giving a sum to some blocks. A change gives none to its edges anyway.
+// spoil keeps a request from giving a sum to some blocks. A change notes that for each edge alone, because the blocks between
+// two edges would lose theirs too.
 func (o *op) spoil(b blocks) {
 	if o.kind.changesData() {
+		for i := range o.edges {
+			e := &o.edges[i]
+			e.isShared = e.isShared || e.Mem != nil && b.has(e.Off/BlockBytes)
+		}
 		b = b.within(o.whole)
 	}
 	o.spoiled = o.spoiled.hull(b.within(o.touched))
@@ -85,7 +90,7 @@ func (g *Guard) mayChange(o *op) bool {
 
 // isHeld reports whether a change has to wait for a second read of its blocks, or for the write of a peer's copy.
 func (g *Guard) isHeld(o *op) bool {
-	return o.kind.changesData() && g.rechecking != nil && o.touched.overlaps(g.rechecking.suspects)
+	return o.kind.changesData() && g.rechecking != nil && g.rechecking != o && o.touched.overlaps(g.rechecking.suspects)
 }
 
 // onlyDiscards reports whether a request leaves zeroes that a thin pool may change.
@@ -96,6 +101,7 @@ func (g *Guard) applyChange(o *op) {
 	if o.errno != 0 || o.kind == Forget {
 		o.spoiled = o.touched
 	}
+	g.forgetRotten(o.whole)
 	for page := o.touched.first / pageBlocks; page*pageBlocks < o.touched.end; page++ {
 		r, n, all := o.regionOf(page*pageBlocks), int(page%regionPages), blocksOfPage(page)
 		switch part := all.within(o.touched); {
@@ -103,7 +109,11 @@ func (g *Guard) applyChange(o *op) {
 		case o.kind.needsEachPage() || part != all:
 			p := r.pages[n]
 			for block := part.first; block < part.end; block++ {
-				g.setSum(p, block, o.entryAfter(block, p.sumOf(block), p.isSure(block)))
+				if o.whole.has(block) {
+					g.setSum(p, block, o.entryAfter(block, p.sumOf(block), p.isSure(block)))
+				} else {
+					g.setSum(p, block, g.entryAfterPart(o, p, block))
+				}
 			}
 		case all.overlaps(o.spoiled) || all.within(o.whole) != all:
 			g.hint(r, 1<<n)

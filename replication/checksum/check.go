@@ -2,10 +2,23 @@ package checksum
 
 // This file checks what a read has brought.
 
-// edge is a block of which a read wants only a part. It is read whole beside the request, and the part is copied.
+// edge is a block of which a read or a write has only a part. It is read whole beside the request.
 type edge struct {
 	IO
-	isUnreadable bool
+	isRead   bool
+	isShared bool // Another change has touched it beside the write.
+}
+
+func (e *edge) isUnreadable() bool { return e.Mem != nil && !e.isRead }
+
+// edgeAt returns the edge that has brought a block, or nil.
+func (o *op) edgeAt(block uint64) *edge {
+	for i := range o.edges {
+		if e := &o.edges[i]; e.isRead && e.Off == block*BlockBytes {
+			return e
+		}
+	}
+	return nil
 }
 
 func (o *op) edgeOf(x *IO) *edge {
@@ -15,9 +28,9 @@ func (o *op) edgeOf(x *IO) *edge {
 	return &o.edges[1]
 }
 
-// edgeBlocks returns the blocks that a read touches without covering them.
+// edgeBlocks returns the blocks that a read or a write touches without covering them.
 func (o *op) edgeBlocks() (edges [2]uint64, n int) {
-	if !o.kind.reads() || o.touched.isEmpty() {
+	if !o.kind.reads() && o.kind != Write || o.touched.isEmpty() {
 		return edges, 0
 	}
 	if o.touched.first < o.whole.first {
@@ -34,13 +47,17 @@ func (g *Guard) readEdges(o *op) (areAll bool) {
 	read := uint64(0)
 	for i := range o.edges {
 		if e := &o.edges[i]; e.Mem != nil {
-			e.op, e.job, e.Kind, e.isUnreadable = o, readingEdge, Read, false
-			o.pending++
 			read++
-			g.issueOwn(&e.IO)
+			g.readEdge(o, e)
 		}
 	}
 	return read > 0 && read == o.touched.end-o.touched.first
+}
+
+func (g *Guard) readEdge(o *op, e *edge) {
+	e.op, e.job, e.Kind = o, readingEdge, Read
+	o.pending++
+	g.issueOwn(&e.IO)
 }
 
 // brought returns a whole block that a read has brought, or nil for an edge that cannot be read.
@@ -48,10 +65,8 @@ func (o *op) brought(block uint64) []byte {
 	if o.whole.has(block) {
 		return o.data(block)
 	}
-	for i := range o.edges {
-		if e := &o.edges[i]; e.Mem != nil && !e.isUnreadable && e.Off == block*BlockBytes {
-			return e.Mem
-		}
+	if e := o.edgeAt(block); e != nil {
+		return e.Mem
 	}
 	return nil
 }
@@ -84,7 +99,7 @@ func (o *op) judge(block uint64, data []byte) verdict {
 
 // endRead checks a read whose I/O has ended and whose pages are loaded. Its result is that of advance.
 func (g *Guard) endRead(o *op) (isWaiting bool) {
-	if o.errno == 0 && !o.isPassed && (o.edges[0].isUnreadable || o.edges[1].isUnreadable) {
+	if o.errno == 0 && !o.isPassed && (o.edges[0].isUnreadable() || o.edges[1].isUnreadable()) {
 		g.pass(o) // The bad sector may lie outside of the request. Its block can then not be checked.
 		return false
 	}
@@ -187,6 +202,7 @@ func (g *Guard) checkAgain(o *op, errno int32) {
 		case isRotten:
 			o.errno = ErrnoMismatch
 			g.mismatches++
+			g.noteRotten(block, o.pageOf(block).sumOf(block))
 			g.host.Mismatch(block * BlockBytes)
 		case isInDoubt:
 			o.doubts = o.doubts.hull(oneBlock(block))

@@ -10,7 +10,7 @@ import (
 func attachLarge() *plainDisk {
 	a, _ := AreaBelow(256 << 30)
 	d := newPlainDisk(Plan{Area: a, Seal: 7, IsBlank: true})
-	d.isSlow, d.taken = true, -10000
+	d.isSlow, d.taken, d.prospect = true, -10000, inSync
 	return d
 }
 
@@ -43,6 +43,32 @@ func TestWaitsInARow(t *testing.T) {
 	d.round()
 	want("a write whose region was opened beside the activity log", d.waits(Write, RegionBytes), 1)
 	want("a read whose index and page are not in memory", d.waits(Read, 2*RegionBytes), 1)
+}
+
+func TestReadsNeedNoFurtherRequestAfterAReadAhead(t *testing.T) {
+	const places, step = 20, 450 << 20
+	p := testPlan(t)
+	p.Area, _ = AreaBelow(10 << 30)
+	d := newPlainDisk(p)
+	for i := range uint64(places) {
+		d.do(t, Write, i*step, blockOf(1))
+	}
+	d.g.Settle(func() {})
+	p.IsNew = false
+	d.attach(p)
+	d.reads, d.taken = 0, -1000
+	for at := uint64(0); at < p.Start; {
+		at = d.do(t, ReadAhead, at, make([]byte, AheadBytes)).Next
+	}
+	for i := range uint64(places) {
+		d.blocks[i*step][0] += byte(i % 2)
+		if r := d.do(t, Read, i*step, blockOf(0)); (r.Errno == ErrnoMismatch) != (i%2 == 1) {
+			t.Errorf("place %d has errno %d", i, r.Errno)
+		}
+	}
+	if want := 2 + places + places/2; d.reads != want { // A rotten block is read twice.
+		t.Errorf("the disk has got %d reads, want %d", d.reads, want)
+	}
 }
 
 func TestRandomWritesShareTheirOpenings(t *testing.T) {

@@ -13,7 +13,7 @@
 // simulator run the same rules:
 //
 //  1. A sum comes from a whole block that the disk has written or zeroed, or from a read on which another copy agrees. A
-//     block lacks its sum after a write of a part of it, a failed write, or two changes that overlap in time.
+//     block lacks its sum after a failed write, or two changes that overlap in time.
 //  2. The caller leaves the memory of a write alone until the write has ended.
 //  3. A region changes only while the stable label says that it is open. It is closed by writing its pages and its index,
 //     a flush, and writing the label.
@@ -25,6 +25,8 @@
 //  7. A mismatch counts only when a second read into other memory finds it too. Changes of those blocks wait meanwhile.
 //  8. A block in doubt is not served or learnt before each disk whose copy counts has been asked. An equal copy ends the
 //     doubt. A different one wins if it fits the sum of its own disk, or our hint.
+//  9. A write of a part of a block gives it a sum if the old block is seen to fit its own. A block that is known to be rotten
+//     stays so until each of its sectors is written. Any other block lacks its sum afterwards.
 //
 // docs/internals/checksums.md has the format, and the parts of other packages.
 package checksum

@@ -6,16 +6,23 @@ package checksum
 // makeRoom reports whether n blocks are free. If they are not, I/O is under way after which more are.
 func (g *Guard) makeRoom(n int) bool {
 	for len(g.free) < n {
-		mem := g.memory.Take()
-		if mem == nil {
+		if !g.takeMemory() {
 			g.evictUntil(n + freeAhead)
 			break
 		}
+	}
+	return len(g.free) >= n
+}
+
+// takeMemory reports whether the Guard has got one more block.
+func (g *Guard) takeMemory() bool {
+	mem := g.memory.Take()
+	if mem != nil {
 		g.free = append(g.free, mem)
 		g.held++
 		g.planRound()
 	}
-	return len(g.free) >= n
+	return mem != nil
 }
 
 // evictUntil frees slots, or begins to write them, until n blocks are free or soon will be.
@@ -60,6 +67,7 @@ func (g *Guard) evictPage(p *slot) {
 }
 
 func (g *Guard) evict(s *slot) {
+	g.evictions++
 	last := g.slots[len(g.slots)-1]
 	g.slots[s.at], last.at = last, s.at
 	g.slots = g.slots[:len(g.slots)-1]

@@ -42,7 +42,7 @@ func (a Area) pagesOf(region uint64) uint64 {
 func firstBits(n uint64) uint64 { return 1<<n - 1 }
 
 // placeOf returns the number of the block of an area that has a page, or with isIndex an index.
-func placeOf(region uint64, page int) uint64 { return region*(regionPages+1) + uint64(page+1) }
+func placeOf(region uint64, page int) uint64 { return region*regionPlaces + uint64(page+1) }
 
 // at returns the byte at which a block of the area lies.
 func (a Area) at(place uint64) uint64 { return a.Start + place*BlockBytes }

@@ -27,7 +27,8 @@ type Guard struct {
 	changing   []change // The requests that may change sums, from their admission to their end.
 	rechecking *op      // This one has the scratch memory, and holds changes of its suspects.
 	scratch    []byte
-	starved    int // How many requests wait for memory.
+	rotten     []rottenBlock // The latest ones.
+	starved    int           // How many requests wait for memory.
 
 	asking       []*op // These wait for the answer of a peer.
 	lastQuestion uint64

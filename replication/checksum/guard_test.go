@@ -13,6 +13,7 @@ type plainDisk struct {
 	blocks  map[uint64][]byte
 	results map[uint64]Result
 	writes  int
+	reads   int
 	taken   int
 	now     int64
 
@@ -24,6 +25,9 @@ type plainDisk struct {
 	prospect  look.Prospect // Its masks are cut to the doubt.
 	questions []look.Question
 }
+
+// inSync is the prospect beside a disk that is in sync under protocol C.
+var inSync = look.Prospect{Counts: ^uint64(0), OutlastsCrash: true}
 
 func newPlainDisk(p Plan) *plainDisk {
 	d := &plainDisk{blocks: map[uint64][]byte{}, results: map[uint64]Result{}}
@@ -61,6 +65,7 @@ func (d *plainDisk) Issue(x *IO) {
 		d.writes++
 		_, _ = d.WriteAt(x.Mem, int64(x.Off))
 	} else {
+		d.reads++
 		_, _ = d.ReadAt(x.Mem, int64(x.Off))
 	}
 	switch {
@@ -162,7 +167,7 @@ func TestSumsOutlastEvictionsAndAnAttach(t *testing.T) {
 
 func TestOnlyTheFirstWriteOpensARegion(t *testing.T) {
 	d, data := newPlainDisk(testPlan(t)), bytes.Repeat([]byte{1}, BlockBytes)
-	d.writes = 0
+	d.writes, d.prospect = 0, inSync
 	for i := range uint64(10) {
 		d.do(t, Write, i<<22, data)
 	}
@@ -179,6 +184,40 @@ func TestOnlyTheFirstWriteOpensARegion(t *testing.T) {
 	d.now = d.g.NextTimer()
 	if d.g.Tick(); d.g.NextTimer() != 0 {
 		t.Fatal("an idle disk keeps a timer")
+	}
+}
+
+func TestARegionClosesSoonWhereNoOtherCopyWouldCount(t *testing.T) {
+	p := testPlan(t)
+	d := newPlainDisk(p)
+	d.do(t, Write, 0, blockOf(1))
+	for d.now < 60e9 {
+		d.now = d.g.NextTimer()
+		d.g.Tick()
+	}
+	label := make([]byte, BlockBytes)
+	_, _ = d.ReadAt(label, int64(p.LabelAt()))
+	p.Label, _ = DecodeLabel(p.Area, label)
+	p.IsNew = false
+	d.blocks[512][7]++
+	d.attach(p)
+	if r := d.do(t, Read, 0, blockOf(0)); r.Errno != ErrnoMismatch {
+		t.Fatalf("a crash a minute after the last write lets rot through: errno %d", r.Errno)
+	}
+}
+
+func TestALostIndexIsCountedThoughItsPagesAreLostToo(t *testing.T) {
+	p := testPlan(t)
+	d := newPlainDisk(p)
+	d.do(t, Write, 0, blockOf(1))
+	d.g.Settle(func() {})
+	_, _ = d.WriteAt(bytes.Repeat([]byte{0xee}, 2*BlockBytes), int64(p.Start))
+	p.IsNew, d.prospect = false, inSync
+	d.attach(p)
+	d.g.Start(&Request{ID: 2, Kind: Read, Bytes: BlockBytes, Mem: blockOf(0)})
+	d.answer(blockOf(1))
+	if s := d.g.Stats(); s.Damaged != 1 {
+		t.Fatalf("%d blocks of the area count as damaged, want the index", s.Damaged)
 	}
 }
 

@@ -127,7 +127,11 @@ func (g *Guard) noteSettled(o *op) {
 		g.endRecheck(o)
 	}
 	for block := range q.each(q.agreed &^ spoiled) {
-		g.learn(o.pageOf(block), block, o.brought(block))
+		p, data := o.pageOf(block), o.brought(block)
+		if g.plan.IsBlank && !p.isSure(block) && !isZero(data) {
+			g.noteLostIndex(p.region)
+		}
+		g.learn(p, block, data)
 	}
 	for block := range q.each(q.outvoted &^ spoiled) {
 		g.setSum(o.pageOf(block), block, q.sums[block-q.First])

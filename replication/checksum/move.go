@@ -18,7 +18,7 @@ func (a Area) places() uint64 { return ceil(a.Start, PageBytes) + a.regions() }
 // rebind binds the whole indexes in some blocks of an area to their new place. first is the place of the first block.
 func rebind(chunk []byte, first uint64, from, to *Plan) {
 	for place := first; len(chunk) > 0; place, chunk = place+1, chunk[BlockBytes:] {
-		if place%(regionPages+1) == 0 && isWholeIndex(chunk, from.at(place)) {
+		if place%regionPlaces == 0 && isWholeIndex(chunk, from.at(place)) {
 			seal := sealOf(chunk)
 			if seal == from.Seal {
 				seal = to.Seal
@@ -115,6 +115,7 @@ func (g *Guard) Move(to Plan, then func(errno int32)) {
 	}
 	to.IsBlank, to.IsNew = g.plan.IsBlank, true
 	g.mover, g.isLabelDue = &mover{to: to, then: then, movedFrom: g.plan.places()}, true
+	g.evictions++
 	g.dropQuestions(func(o *op) bool { return o.kind == Relearn })
 	g.wake()
 }
@@ -179,7 +180,7 @@ func (g *Guard) moved(errno int32) {
 
 // doubtMoved makes hints of the regions that have places which may not have arrived.
 func (g *Guard) doubtMoved(places blocks) {
-	for region := places.first / (regionPages + 1); region*(regionPages+1) < places.end; region++ {
+	for region := places.first / regionPlaces; region*regionPlaces < places.end; region++ {
 		g.openZone(region)
 		g.doubtRegion(region)
 	}

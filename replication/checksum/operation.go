@@ -66,12 +66,16 @@ type progress struct {
 	cannotLearn bool // It is such a read, and gives none.
 	reads       uint8
 
-	spoiled  blocks // Another request has changed these meanwhile, or an error may have.
-	suspects blocks // These have failed their sums once.
-	doubts   blocks // Some of these are in doubt.
-	replaced uint64 // Guard.replaced at its admission.
-	opinion  Opinion
-	inquiry  inquiry
+	checksFirst  bool // It is a write that waits for the check of its edges.
+	edgesChecked uint8
+
+	spoiled   blocks // Another request has changed these meanwhile, or an error may have.
+	suspects  blocks // These have failed their sums once.
+	doubts    blocks // Some of these are in doubt.
+	replaced  uint64 // Guard.replaced at its admission.
+	evictions uint64 // Guard.evictions at the start of a ReadAhead.
+	opinion   Opinion
+	inquiry   inquiry
 }
 
 // changesRegion reports whether a request may change a page or an index.
@@ -80,7 +84,7 @@ func (o *op) changesRegion() bool { return o.isWatched || o.kind.changesData() }
 func (g *Guard) newOp(r *Request) *op {
 	off, end := r.Off, r.Off+uint64(r.Bytes)
 	switch r.Kind {
-	case Survey:
+	case Survey, ReadAhead:
 		end = off + 1
 	case Relearn:
 		off -= off % PageBytes
@@ -121,6 +125,10 @@ func (g *Guard) advance(o *op) (isWaiting bool) {
 		g.advanceUnguarded(o)
 		return false
 	}
+	if o.kind == ReadAhead {
+		g.readAhead(o)
+		return false
+	}
 	if !o.isAdmitted && !g.admit(o) {
 		return true
 	}
@@ -132,8 +140,11 @@ func (g *Guard) advance(o *op) (isWaiting bool) {
 		if o.changesRegion() && !g.mayChange(o) {
 			return true
 		}
-		o.isStarted = true
-		if o.errno == 0 && o.kind.needsDisk() && !g.readEdges(o) {
+		switch o.isStarted = true; {
+		case o.errno != 0 || !o.kind.needsDisk():
+		case o.kind == Write:
+			g.beginWrite(o)
+		case !g.readEdges(o):
 			g.pass(o)
 		}
 	}
@@ -142,6 +153,8 @@ func (g *Guard) advance(o *op) (isWaiting bool) {
 		return true
 	case o.pending > 0:
 		return false
+	case o.checksFirst:
+		return g.checkBeforeWrite(o)
 	case o.changesRegion() && o.meetsPageWrite():
 		return true
 	case o.kind.reads():
@@ -178,9 +191,13 @@ func (g *Guard) partDone(o *op, x *IO, errno int32) {
 	case passing:
 		o.errno = errno
 	case readingEdge:
-		o.edgeOf(x).isUnreadable = errno != 0
+		o.edgeOf(x).isRead = errno == 0
 	case readingAgain:
-		g.checkAgain(o, errno)
+		if o.kind == Write {
+			g.checkEdgeAgain(o, errno)
+		} else {
+			g.checkAgain(o, errno)
+		}
 	case replacing:
 		o.errno = errno
 		g.replaced++

@@ -124,10 +124,17 @@ func (g *Guard) confirmHints(o *op) {
 			continue
 		}
 		sum := p.sumOf(block)
-		if g.setSum(p, block, sum); sum.isOfData() && p.region.isStranger {
-			p.region.isStranger = false
-			g.damaged++
+		if g.setSum(p, block, sum); sum.isOfData() {
+			g.noteLostIndex(p.region)
 		}
+	}
+}
+
+// noteLostIndex follows a proof that a region has had an index: a hint fits, or it has data on a disk that was blank.
+func (g *Guard) noteLostIndex(r *region) {
+	if r.isStranger {
+		r.isStranger = false
+		g.damaged++
 	}
 }
 

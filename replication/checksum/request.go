@@ -28,11 +28,12 @@ const (
 
 	// The kinds from here on need no operation on the caller's data.
 
-	Lookup  // Mem gets the sure sums of the blocks, as At reads them. A block that is being changed has none.
-	Forget  // The blocks lack their sums from now on.
-	Survey  // The result says which pages of the region at Off need a Relearn. A survey of all regions completes the Stats.
-	Relearn // The blocks of the page at Off that have a hint or lack a sum are read, and get a sure one where rule 8 allows.
-	Probe   // The result says whether any block is known to have data. It reads only the pages that the range covers in part.
+	Lookup    // Mem gets the sure sums of the blocks, as At reads them. A block that is being changed has none.
+	Forget    // The blocks lack their sums from now on.
+	Survey    // The result says which pages of the region at Off need a Relearn. A survey of all regions completes the Stats.
+	Relearn   // The blocks of the page at Off that have a hint or lack a sum are read, and get a sure one where rule 8 allows.
+	Probe     // The result says whether any block is known to have data. It reads only the pages that the range covers in part.
+	ReadAhead // The cache is filled from the region at Off on, by one read into Mem. The result's Next says where to go on.
 )
 
 func (k Kind) reads() bool { return k <= Learn }
@@ -57,7 +58,7 @@ type Request struct {
 	FUA      bool
 	MayUnmap bool
 	Off      uint64
-	Bytes    uint32 // Survey and Relearn ignore it.
+	Bytes    uint32 // Survey, Relearn and ReadAhead ignore it.
 	Mem      []byte
 }
 

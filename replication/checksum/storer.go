@@ -85,7 +85,9 @@ func (g *Guard) Tick() {
 	if g.roundAt != 0 && g.roundAt <= g.host.Now() {
 		for _, n := range g.open {
 			z := &g.zone[n]
-			z.idleRounds = min(z.idleRounds+1, roundsToClose)
+			if z.idleRounds = min(z.idleRounds+1, roundsToClose); z.idleRounds >= roundsToCloseAlone && !g.prospectOf(n*regionBlocks).OutlastsCrash {
+				z.idleRounds = roundsToClose
+			}
 		}
 		g.makeDirtyDue()
 		g.isClosingDue, g.roundAt = true, 0

@@ -10,7 +10,8 @@ import (
 
 // A zone closes after so many rounds of the storer without a change, which are ten minutes. A crash makes hints of the sums
 // of an open zone. That costs less than an opening for each write of a volume that is lightly used.
-const roundsToClose = 20
+// But a hint decides nothing where no other copy would count after the crash, so there a zone closes within a minute.
+const roundsToClose, roundsToCloseAlone = 20, 2
 
 type zone struct {
 	isOpen    bool // The next write of the label has its bit.

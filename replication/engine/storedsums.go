@@ -160,6 +160,19 @@ func (v *volume) askSums(r checksum.Request, then func(checksum.Result)) error {
 	if size := s.guard.Bytes(); r.Off >= size || r.Off+uint64(r.Bytes) > size {
 		return fmt.Errorf("the checksums of volume %d end at byte %d", v.vol, size)
 	}
+	if m := s.memory; r.Kind == checksum.ReadAhead {
+		if r.Mem, m.ahead = m.ahead, nil; r.Mem == nil {
+			return fmt.Errorf("the checksums of volume %d are being read already", v.vol)
+		}
+		tell := then
+		then = func(result checksum.Result) {
+			if result.Errno != checksum.ErrnoStopped { // Otherwise the memory is gone, or the kernel may still have it.
+				m.giveBack(r.Mem)
+				m.ahead = r.Mem
+			}
+			tell(result)
+		}
+	}
 	r.ID = s.await(then)
 	s.guard.Start(&r)
 	return nil

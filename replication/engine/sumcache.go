@@ -40,6 +40,7 @@ type sumMemory struct {
 	cache *SumCache
 	now   *int64
 	arena *uring.Mem
+	ahead []byte // The end of the arena, for a ReadAhead. It is nil while one has it.
 	given [][]byte
 	fresh []byte // The part of the arena that has never been taken.
 	held  int64
@@ -47,12 +48,14 @@ type sumMemory struct {
 
 func (c *SumCache) open(a checksum.Area, now *int64, lock bool) (*sumMemory, error) {
 	blocks := scratchBlocks + checksum.LeastBlocks + min(c.limit, roomToGrow*int64(a.End-a.Start)/checksum.BlockBytes+2*blockPages)
-	arena, err := uring.NewMem(int(blocks)*checksum.BlockBytes, uring.MemOptions{LockOnFault: lock, DontFork: true, SmallPages: true})
+	cacheEnd := int(blocks) * checksum.BlockBytes
+	arena, err := uring.NewMem(cacheEnd+int(min(checksum.AheadBytes, a.End-a.Start)), uring.MemOptions{LockOnFault: lock, DontFork: true, SmallPages: true})
 	if err != nil {
 		return nil, fmt.Errorf("memory for checksums: %w", err)
 	}
 	c.disks.Add(1)
-	return &sumMemory{cache: c, now: now, arena: arena, fresh: arena.Bytes()[scratchBlocks*checksum.BlockBytes:]}, nil
+	all := arena.Bytes()
+	return &sumMemory{cache: c, now: now, arena: arena, fresh: all[scratchBlocks*checksum.BlockBytes : cacheEnd], ahead: all[cacheEnd:]}, nil
 }
 
 // counted returns how many of the disk's blocks count against the limit.
@@ -100,8 +103,14 @@ func (m *sumMemory) Give(block []byte) {
 	}
 	m.held--
 	m.given = append(m.given, block)
-	if os.Getpagesize() == checksum.BlockBytes { // A larger page has other blocks too.
-		_ = m.arena.GiveBack(int(uintptr(unsafe.Pointer(&block[0]))-uintptr(m.arena.Addr())), len(block)) // It stays usable if this fails.
+	m.giveBack(block)
+}
+
+// giveBack returns the whole pages in a part of the arena to the system. A page may be larger than a block.
+func (m *sumMemory) giveBack(part []byte) {
+	page, from := os.Getpagesize(), int(uintptr(unsafe.Pointer(&part[0]))-uintptr(m.arena.Addr()))
+	if first, end := (from+page-1)/page*page, (from+len(part))/page*page; first < end {
+		_ = m.arena.GiveBack(first, end-first) // It stays usable if this fails.
 	}
 }
 

@@ -25,6 +25,8 @@ type Prospect struct {
 	// IsTarget is false if the disk of Node is in sync, so that a difference is damage. Otherwise Node is the target of our
 	// resync and has every answered write, so that its copy may be as right as ours.
 	IsTarget bool
+
+	OutlastsCrash bool // Some disk is in sync, and has every answered write. So its copies would count after our crash too.
 }
 
 // Question asks the node of a Prospect for its Opinion of the blocks from the first to the last one that count.

@@ -134,6 +134,11 @@ func (s *saga) scrubWholeCluster() {
 	const blocks = 128
 	damaged := map[uint64]bool{}
 	for i, v := range disks {
+		for block, was := range v.disk.ledger.refusals { // Earlier rot may have left its block tainted.
+			if was != neverRefused {
+				damaged[unit.Bit(block).Sector().Bytes()] = true
+			}
+		}
 		for k := range 2 {
 			block := unit.Bit(s.dice.Intn(blocks/16)*16 + 2*i + k)
 			at := block.Sector() + unit.Sector(s.dice.Intn(unit.SectorsPerBit))

@@ -36,7 +36,7 @@ type storedSums struct {
 // guardedIO is an operation of the core that the Guard has.
 type guardedIO struct {
 	checksum.Request
-	io     *replication.DiskIO // It is nil for a request of the learner.
+	io     *replication.DiskIO // It is nil for a request of the learner or the operator.
 	isHole bool
 	judged
 }
@@ -65,7 +65,8 @@ func (w *World) keepSums(seed uint64) {
 func (d *Disk) makeRoomForSums() {
 	area := areaOf(d)
 	d.now.sums, d.stable.sums = make([]byte, area.End-area.Start), make([]byte, area.End-area.Start)
-	d.ledger = ledger{hasSum: make([]bool, area.Start/unit.BlockSize), writtenAt: make([]int64, area.Start/unit.BlockSize)}
+	blocks := area.Start / unit.BlockSize
+	d.ledger = ledger{hasSum: make([]bool, blocks), writtenAt: make([]int64, blocks), refusals: make([]refusal, blocks)}
 }
 
 // areaOf returns the first area beyond the data of a disk.
@@ -268,7 +269,10 @@ func (s *storedSums) done(x *checksum.IO, errno int32) {
 func (s *storedSums) Finish(id uint64, result checksum.Result) {
 	r := s.request(id)
 	s.requests = slices.DeleteFunc(s.requests, func(other *guardedIO) bool { return other == r })
-	if r.io == nil {
+	if r.io == nil && r.Kind == checksum.Forget {
+		s.judge(r, result, nil)
+		return
+	} else if r.io == nil {
 		s.learnt(r, result)
 		return
 	}

@@ -20,10 +20,20 @@ import (
 
 // ledger is what a disk's checksums have to know. The disks of a life are smaller than a region.
 type ledger struct {
-	hasSum    []bool  // By block.
-	writtenAt []int64 // By block: when a change last began or ended.
-	isStored  bool    // The disk was let go with sure sums, and its region was closed.
+	hasSum    []bool    // By block.
+	writtenAt []int64   // By block: when a change last began or ended.
+	refusals  []refusal // By block.
+	isStored  bool      // The disk was let go with sure sums, and its region was closed.
 }
+
+// refusal says whether a second read has found rot in a block since it was last written whole.
+type refusal uint8
+
+const (
+	neverRefused refusal = iota
+	wasRefused
+	mayBeTainted // A part of it was written afterwards, so it may fail its checksum whatever it has.
+)
 
 // judged is what has happened during a request.
 type judged struct {
@@ -124,7 +134,8 @@ func (s *storedSums) noteRead(x *checksum.IO, o outcome) {
 			s.wasRotten = map[unit.Bit]bool{}
 		}
 		if s.wasRotten[unit.BitOf(at)] = true; isSecond {
-			s.mayFail = append(s.mayFail, unit.BitOf(at))
+			b := unit.BitOf(at)
+			s.mayFail, d.ledger.refusals[b] = append(s.mayFail, b), max(d.ledger.refusals[b], wasRefused)
 		}
 		for _, r := range s.requests {
 			if r.trueValues == nil {
@@ -140,6 +151,10 @@ func (s *storedSums) Mismatch(off uint64) {
 	v, block := s.v, unit.BitOf(unit.SectorsOf(off))
 	v.n.tracef("block %d of volume %d fails its checksum", block, v.num)
 	switch {
+	case v.disk.ledger.refusals[block] == mayBeTainted:
+		v.n.w.Cover["checksums: rot outlasts a write of a part of its block"]++
+		v.disk.healLater(block)
+		s.acceptLater(block)
 	case slices.Contains(s.mayFail, block):
 		v.n.w.Cover["checksums: a rotten block is refused"]++
 		v.disk.healLater(block)
@@ -150,11 +165,18 @@ func (s *storedSums) Mismatch(off uint64) {
 
 // judge judges the end of a request. data are those of a read.
 func (s *storedSums) judge(r *guardedIO, result checksum.Result, data []uint64) {
+	first, end := blocksOf(&r.Request)
+	for b := first; b < end && r.changesSums(); b++ {
+		if was := &s.v.disk.ledger.refusals[b]; hasWholeBlock(&r.Request, b) && result.Errno == 0 {
+			*was = neverRefused
+		} else if *was == wasRefused {
+			*was = mayBeTainted
+		}
+	}
 	if s.noteChange(r); result.Errno != 0 {
 		return
 	}
 	isUndisturbed := !r.isOverlaid && !r.isUpset
-	first, end := blocksOf(&r.Request)
 	hasSum := s.v.disk.ledger.hasSum
 	for b := first; b < end && isUndisturbed; b++ {
 		switch {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/urbd/urbd/internal/scrub/mend"
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/checksum"
 	"github.com/urbd/urbd/replication/look"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
@@ -28,6 +29,20 @@ func (d *Disk) healLater(block unit.Bit) {
 			}
 			return isOverdue
 		})
+	})
+}
+
+// acceptLater plays an operator who accepts a tainted block that no mend has helped. Its rot has ended by then.
+func (s *storedSums) acceptLater(block unit.Bit) {
+	s.v.n.w.after(rotLasts+1, func() {
+		if s.v.sums == s && s.v.disk.ledger.refusals[block] == mayBeTainted {
+			s.lastID++
+			r := &guardedIO{ID: s.lastID, Kind: checksum.Forget, Off: block.Sector().Bytes(), Bytes: unit.BlockSize}
+			s.noteStart(r)
+			s.requests = append(s.requests, r)
+			s.guard.Start(&r.Request)
+			s.planTick()
+		}
 	})
 }
 

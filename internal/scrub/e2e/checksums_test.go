@@ -47,16 +47,16 @@ func TestTwoDisksWithChecksums(t *testing.T) {
 	awaitChecksums(t, alpha, "an empty volume lacks nothing", covers(0))
 	volume := fill(t, c, 12)
 
-	// Blocks rot on both disks, and one loses its checksum by a partial write.
+	// Blocks rot on both disks, and one loses its checksum by a discard and a partial write.
 	run := 8
 	if *muchDamage {
 		run = 3 * mib / block // That is more than a disk may have bad sectors.
 	}
 	put(t, alpha.Disk(0), rotten(1), 8*block)
 	put(t, beta.Disk(0), bytes.Repeat(rotten(2), run), 5*mib)
-	if err := volume.Do(native.Write, native.FUA, 9*mib, pattern(9*mib, 512)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, volume.Do(native.Trim, 0, 9*mib, make([]byte, block)))
+	must(t, volume.Do(native.Write, native.FUA, 9*mib, pattern(9*mib, 512)))
+	must(t, volume.Do(native.Write, native.FUA, 9*mib+512, pattern(9*mib+512, block-512)))
 	scrub(t, beta, r0, 0, "All copies are equal", "that failed a checksum on alpha and beta", "On alpha and beta, 100 % of the blocks", "filled checksums in")
 	diskHas(t, 0, pattern(0, 12*mib), alpha, beta)
 	scrub(t, alpha, "r0 --list-saved -v", 0, "The mends of rotten blocks", "at offset 32768 of volume 0, from alpha", "at offset 5242880 of volume 0, from beta")

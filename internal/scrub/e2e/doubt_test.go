@@ -256,12 +256,38 @@ func TestTheTargetsCopyIsAdvisedBeforeZeroes(t *testing.T) {
 	diskHas(t, mib, want, alpha, beta)
 }
 
-// A block rots and is then written in part, so that no disk has a checksum of it.
+func TestAWriteOfAPartOfABlockHidesNoRot(t *testing.T) {
+	t.Run("in sync", func(t *testing.T) { // The write changes nothing, so beta keeps its checksum whichever its disk does first.
+		c, alpha, _ := storedPair(t, native.Options{})
+		put(t, alpha.Disk(0), rotten(1)[:512], mib+1024)
+		write(t, c, 0, mib, pattern(mib, 512))
+		serves(t, c, 0, mib, pattern(mib, block))
+		awaitOnAllDisks(t, c, mib, pattern(mib, block))
+	})
+	t.Run("alone", func(t *testing.T) {
+		c, alpha, beta := storedPair(t, native.Options{})
+		beta.Run("urbdadm", "disconnect", r0)
+		put(t, alpha.Disk(0), rotten(1)[:512], mib+1024)
+		write(t, c, 0, mib, rotten(9)[:512])
+		beta.Run("urbdadm", "connect", r0)
+		f := awaitFinding(t, alpha, health.BadSector, "cannot end without that block")
+		diskHas(t, mib, pattern(mib, block), beta)
+		scrub(t, alpha, advisedScrub(t, f), 0, "mended: 1 block")
+		c.InSync()
+		serves(t, c, 0, mib+512, pattern(mib+512, block-512))
+	})
+}
+
+// Three blocks that were never written whole rot, and are then written in part. So no disk has a checksum of them.
 func TestADisputeIsAStoredFinding(t *testing.T) {
 	c, alpha, beta := storedPair(t, native.Options{})
-	put(t, alpha.Disk(0), rotten(1)[:512], 2*mib+512)
-	put(t, beta.Disk(0), rotten(2)[:512], 3*mib+512, 5*mib+512)
-	for _, at := range []int64{2 * mib, 3 * mib, 5 * mib} {
+	offsets := []int64{10 * mib, 11 * mib, 13 * mib}
+	for _, at := range offsets {
+		c.Each(func(n *native.Node) { put(t, n.Disk(0), pattern(at, block), at) })
+	}
+	put(t, alpha.Disk(0), rotten(1)[:512], 10*mib+512)
+	put(t, beta.Disk(0), rotten(2)[:512], 11*mib+512, 13*mib+512)
+	for _, at := range offsets {
 		write(t, c, 0, at, pattern(at, 512))
 	}
 	c.Each(func(n *native.Node) { awaitFinding(t, n, health.BlocksDiffer, "12 KiB of r0/0 differ") })
@@ -276,16 +302,18 @@ func TestADisputeIsAStoredFinding(t *testing.T) {
 	c.Each(func(n *native.Node) { n.Run("urbdadm", "up", r0) })
 	c.Each(func(n *native.Node) { n.Await("its peer", (*native.Status).Met) })
 	promote(t, alpha)
-	for _, choice := range []struct{ offset, node string }{{"2097152", "beta"}, {"3145728", "alpha"}} {
+	for _, choice := range []struct{ offset, node string }{{"10485760", "beta"}, {"11534336", "alpha"}} {
 		advice := advisedScrub(t, awaitFinding(t, beta, health.BlocksDiffer, "--offset "+choice.offset))
 		scrub(t, beta, strings.Replace(advice, "NODE", choice.node, 1), 0, "repaired: 1 block")
 	}
 	c.Each(func(n *native.Node) { awaitFinding(t, n, health.BlocksDiffer, "4 KiB of r0/0 differ") })
-	write(t, c, 0, 5*mib, pattern(5*mib, block))
+	write(t, c, 0, 13*mib, pattern(13*mib, block))
 	awaitHealthy(t, c)
-	diskHas(t, 0, pattern(0, filled), alpha, beta)
+	for _, at := range offsets {
+		diskHas(t, at, pattern(at, block), alpha, beta)
+	}
 	scrub(t, alpha, "r0 --undo", 0, "undone: 1 block")
-	diskHas(t, 3*mib+512, rotten(2)[:512], alpha, beta)
+	diskHas(t, 11*mib+512, rotten(2)[:512], alpha, beta)
 }
 
 func TestRotIsMendedAfterAllDisksHaveForgotten(t *testing.T) {

@@ -161,6 +161,11 @@ func (l *life) audit() {
 	l.readPlan()
 	l.newGuard(1000)
 	clear(l.sumsSeen)
+	for _, first := range l.regionsOf05 { // Its indexes count the sums of zeroes too, until their pages are read.
+		if first < l.end {
+			l.ask(checksum.Request{Kind: checksum.ReadAhead, Off: first * blockBytes, Bytes: blockBytes})
+		}
+	}
 	for _, r := range l.placesInOrder() {
 		l.ask(checksum.Request{Kind: checksum.Lookup, Off: r.block * blockBytes, Bytes: r.blocks * blockBytes})
 	}
@@ -174,9 +179,9 @@ func (l *life) audit() {
 	}
 	for _, n := range l.used {
 		switch k := l.known[n]; {
-		case l.disk.block(n).isZero(false):
-		case l.sumsSeen[n]:
+		case l.sumsSeen[n] != checksum.Unknown && l.sumsSeen[n] != checksum.Of(zeroes[:]):
 			known++
+		case l.disk.block(n).isZero(false):
 		case pages[n/regionBlocks]&(1<<(n%regionBlocks/pageBlocks)) == 0 && !k.isUnlisted:
 			failf("block %d has data and no sum, and a survey does not name its page", n)
 		case k.isRight:
@@ -211,7 +216,7 @@ func (l *life) auditTail() (known uint64) {
 
 // auditWithoutGuard checks that a program which only reads the disk finds the same sum of a block as a Guard.
 func (l *life) auditWithoutGuard(n uint64) {
-	found, want := checksum.Unknown, checksum.Unknown
+	found := checksum.Unknown
 	read := func(block []byte, at uint64) bool {
 		l.disk.read(at, block, true)
 		return true
@@ -219,10 +224,7 @@ func (l *life) auditWithoutGuard(n uint64) {
 	if page := l.plan.StoredPage(n*blockBytes, read); page != nil {
 		found = checksum.At(page, int(n%pageBlocks))
 	}
-	if l.sumsSeen[n] {
-		want = l.disk.sumOf(n, l.buffer[:])
-	}
-	if found != want {
+	if want := l.sumsSeen[n]; found != want {
 		failf("without a Guard block %d has the sum %x, and with one %x", n, found, want)
 	}
 }
@@ -253,6 +255,11 @@ func (l *life) learnAll() {
 		l.disk.block(n).heal()
 	}
 	l.discardUnusedRegion()
+	for _, n := range l.used {
+		if l.known[n].mayBeTainted {
+			l.ask(checksum.Request{Kind: checksum.Write, Off: n * blockBytes, Bytes: blockBytes})
+		}
+	}
 	for range 4 {
 		n := l.used[l.dice.IntN(len(l.used))]
 		if result := l.ask(l.lessonOf(n)); result != (checksum.Result{}) {
@@ -291,7 +298,7 @@ func (l *life) discardUnusedRegion() {
 func (l *life) auditUnlearnt() {
 	if !l.ask(checksum.Request{Kind: checksum.Survey}).Lacks {
 		l.wasToldUnlearnt = false
-		if l.ask(checksum.Request{Kind: checksum.Write, Bytes: sectorBytes}); !l.wasToldUnlearnt || l.guard.Stats().Lacking == 0 {
+		if l.ask(checksum.Request{Kind: checksum.Forget, Bytes: blockBytes}); !l.wasToldUnlearnt || l.guard.Stats().Lacking == 0 {
 			failf("a block lacks its sum, and nobody hears of that")
 		}
 	}

@@ -12,7 +12,7 @@
 // The judges know of the Guard only what it does to the disk, to its memory and to its peers. They demand this:
 //
 //   - Each sure sum fits its block. A block fails its sum only if it has rotted, or the disk has dropped a write and not yet
-//     said so.
+//     said so. Rot that was found lasts beyond a write of a part of the block.
 //   - No rotten or misread block that must have a sum is served, or taken for a hole. Nor is any other one served while a
 //     peer answers with a copy that fits its own sum or our stored hint.
 //   - The Host hears of wrong data that are served in doubt, and such a block is not replaced afterwards.

@@ -125,7 +125,7 @@ func (l *life) judgeOpinion(r *request, o checksum.Opinion) {
 		data, isRight := l.served(r, n)
 		bit := uint64(1) << (n - r.Off/blockBytes)
 		switch isVouched, isRotten := o.Vouched&bit != 0, o.Rotten&bit != 0; {
-		case isRight && isRotten, !isRight && isVouched && !isZero(data):
+		case isRight && isRotten && !l.known[n].mayBeTainted, !isRight && isVouched && !isZero(data):
 			failf("request %d has the wrong opinion of block %d", r.ID, n)
 		case isRight && !isVouched && slices.Contains(r.hadHints, n), !isRight && !isRotten && slices.Contains(r.hadSums, n):
 			failf("request %d has no opinion of block %d", r.ID, n)
@@ -148,7 +148,7 @@ func (l *life) judgeLesson(r *request, result checksum.Result) {
 	l.Cover["a page is learnt"]++
 	delete(l.mayBeHinted, r.Off/checksum.PageBytes)
 	for _, n := range used {
-		if k := l.known[n]; !k.isUnlisted && !l.disk.block(n).isZero(false) {
+		if k := l.known[n]; !k.isUnlisted && !k.mayBeTainted && !l.disk.block(n).isZero(false) {
 			k.isRight = true
 		}
 	}
@@ -162,10 +162,10 @@ func (l *life) judgeSums(r *request) {
 		case sum == checksum.Unknown && slices.Contains(r.hadSums, n):
 			failf("block %d has lost its sum without a cause", n)
 		case sum == checksum.Unknown:
-		case l.disk.sumOf(n, l.buffer[:]) != sum && !l.hasUnreportedLoss() && !r.mayBeStale:
+		case l.disk.sumOf(n, l.buffer[:]) != sum && !l.hasUnreportedLoss() && !r.mayBeStale && !l.known[n].mayBeTainted:
 			failf("false alarm: block %d has a sum that does not fit it", n)
 		default:
-			l.sumsSeen[n] = true
+			l.sumsSeen[n] = sum
 		}
 	}
 }

@@ -18,6 +18,8 @@ type knowledge struct {
 
 	isUnlisted    bool // It may have data although its entry is that of an empty block. So a Relearn may pass it by.
 	mayBeDisputed bool
+	wasRefused    bool // A second read has found rot since it was last written whole.
+	mayBeTainted  bool // A part of it was written after that, so it may fail its sum whatever it has.
 	hasParted     bool // It was written or served in doubt below this Guard, so a target's copy does not count.
 	isTold        bool // It was served in doubt below this Guard.
 }
@@ -152,8 +154,8 @@ func (l *life) noteMisread(f *flight) {
 func (l *life) noteSecondRead(f *flight) {
 	l.mayFail = l.mayFail[:0]
 	for _, n := range l.usedIn(&f.Request) {
-		if l.disk.block(n).isRotten() || l.hasUnreportedLoss() {
-			l.mayFail = append(l.mayFail, n)
+		if k := l.known[n]; l.disk.block(n).isRotten() || l.hasUnreportedLoss() || k.mayBeTainted {
+			l.mayFail, k.wasRefused = append(l.mayFail, n), true
 		}
 	}
 }
@@ -196,6 +198,11 @@ func (r *request) meet(other *request) {
 func (l *life) noteChange(r *request, errno int32) {
 	isInRange := r.Kind != checksum.Write && r.Kind != checksum.Forget
 	for _, n := range l.usedIn(&r.Request) {
+		if k := l.known[n]; !covers(&r.Request, n) {
+			k.mayBeTainted = k.wasRefused
+		} else if errno == 0 && !l.isStopping {
+			k.wasRefused, k.mayBeTainted = false, false
+		}
 		page := checksum.Request{Off: n / pageBlocks * checksum.PageBytes, Bytes: checksum.PageBytes}
 		first, end := touched(&r.Request)
 		isShared := r.isOverlaid && r.sharedFirst <= n && n < r.sharedEnd

@@ -71,7 +71,8 @@ type life struct {
 	isStopping, isStopped bool
 	untoldFlushes         int // So many failed flushes of the Guard have not led to FlushFailed.
 	settling              int
-	sumsSeen              map[uint64]bool // A Lookup has brought a sum for these blocks.
+	sumsSeen              map[uint64]checksum.Sum // A Lookup has brought a sum for these blocks.
+	regionsOf05           []uint64                // The first blocks of those that release 0.5 has written.
 	buffer                [blockBytes]byte
 }
 
@@ -92,7 +93,7 @@ func Live(seed uint64, log func(string)) Report {
 func newLife(seed uint64, log func(string)) *life {
 	dice := rand.New(rand.NewPCG(seed, 0x5035))
 	return &life{Cover: map[string]int{}, dice: dice, log: log, now: 1e9, disk: disk{dice: dice, blocks: map[uint64]*block{}},
-		known: map[uint64]*knowledge{}, mayBeHinted: map[uint64]bool{}, sumsSeen: map[uint64]bool{}}
+		known: map[uint64]*knowledge{}, mayBeHinted: map[uint64]bool{}, sumsSeen: map[uint64]checksum.Sum{}}
 }
 
 // attempt runs a story, and returns what the judges have found.
@@ -318,6 +319,7 @@ var kindNames = map[checksum.Kind]string{
 	checksum.Read: "read", checksum.Examine: "examine", checksum.Vouch: "vouch", checksum.Learn: "learn", checksum.FindHole: "find hole", checksum.Write: "write",
 	checksum.Discard: "discard", checksum.WriteZeroes: "write zeroes", checksum.Clear: "clear", checksum.Flush: "flush",
 	checksum.Lookup: "look up", checksum.Forget: "forget", checksum.Survey: "survey", checksum.Relearn: "relearn", checksum.Probe: "probe",
+	checksum.ReadAhead: "read ahead",
 }
 
 func (l *life) tracef(format string, args ...any) {

@@ -86,7 +86,7 @@ func (l *life) Prospect(d look.Doubt) (next look.Prospect) {
 	next.Final = where(func(n uint64) bool { return l.isFinal && !l.isWantedBy(checksum.Read, n) })
 	for node, p := range l.peers {
 		if d.Asked&(1<<node) == 0 && next.Counts == 0 {
-			next.Node, next.IsTarget = uint8(node), p.isTarget
+			next.Node, next.IsTarget, next.OutlastsCrash = uint8(node), p.isTarget, !p.isTarget
 			next.Counts = where(func(n uint64) bool { return l.holdingOf(p, n) != hasNoCopy })
 		}
 	}

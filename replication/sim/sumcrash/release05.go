@@ -25,6 +25,7 @@ func (l *life) writeAs05() {
 	l.Cover["release 0.5 writes"]++
 	at := l.plan.Start + l.used[l.dice.IntN(len(l.used))]/regionBlocks*indexSpacing*blockBytes
 	blocks, _ := l.blocksOf(at)
+	l.regionsOf05 = append(l.regionsOf05, blocks[0]/regionBlocks*regionBlocks)
 	index, le := make([]byte, blockBytes), binary.LittleEndian
 	l.disk.read(at, index, false)
 	isVoid := le.Uint64(index[offSeal:]) != l.plan.Seal || le.Uint64(index[offHash:]) != xxh3.Hash(index[offSeal:]) ||

@@ -99,6 +99,8 @@ func (l *life) startAny() {
 	r := checksum.Request{Kind: kinds[l.dice.IntN(len(kinds))], FUA: l.chance(0.1)}
 	if l.chance(0.015) {
 		r.Kind = checksum.Relearn
+	} else if l.chance(0.004) {
+		r.Kind = checksum.ReadAhead
 	}
 	step := uint64(blockBytes)
 	if r.Kind != checksum.Lookup && r.Kind != checksum.Vouch && l.chance(0.25) {
@@ -124,7 +126,7 @@ func (l *life) startAny() {
 	case checksum.Relearn:
 		r = l.lessonOf(from / blockBytes)
 		from, end = r.Off, r.Off+uint64(r.Bytes)
-	case checksum.Survey:
+	case checksum.Survey, checksum.ReadAhead:
 		from = from / checksum.RegionBytes * checksum.RegionBytes
 		end = from + blockBytes
 	case checksum.Lookup:
@@ -167,6 +169,8 @@ func (l *life) start(asked checksum.Request) {
 		}
 	case checksum.Read, checksum.Examine, checksum.Learn, checksum.Vouch:
 		r.Mem = make([]byte, r.Bytes)
+	case checksum.ReadAhead:
+		r.Mem = make([]byte, 2*indexSpacing*blockBytes)
 	case checksum.Lookup:
 		r.Mem = make([]byte, r.Bytes/blockBytes*checksum.SumBytes)
 	}

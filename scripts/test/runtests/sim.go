@@ -22,8 +22,8 @@ const (
 	sickDigest     = "b708b5f8d2e126e9"
 	rotDigest      = "bf2ec6309bfb0f60"
 	kernelsDigest  = "6453231b45dc1551"
-	sumsDigest     = "1e5db18819363de4"
-	pairSumsDigest = "469a2bf7b06ab0b2"
+	sumsDigest     = "375a2ed786fc885d"
+	pairSumsDigest = "2a4ff260778fdbf0"
 	defaultsDigest = "f5230ece444f039b"
 )
 

@@ -54,7 +54,7 @@ type plot struct {
 type plotBlock struct {
 	at        int64
 	want      []byte
-	isStored  bool // When the round began, a disk had stored the checksum of want.
+	isStored  bool // When the round began, one of any two disks had stored the checksum of want. A third may be out of reach.
 	isPartial bool // Its last write was of one sector.
 	rot       *rot // It rots at most once in a round.
 }
@@ -83,7 +83,7 @@ func (p *plot) random(bytes int) []byte {
 	return data
 }
 
-// fill writes all blocks, and has the disks store their checksums, as they do before an upgrade.
+// fill writes all blocks, and has all disks but one store their checksums, as they do before an upgrade.
 func (p *plot) fill(disks []*native.Node, write writer) error {
 	for row := range slices.Chunk(p.blocks, plotWidth) {
 		data := p.random(plotWidth * blockSize)
@@ -97,8 +97,16 @@ func (p *plot) fill(disks []*native.Node, write writer) error {
 	if err := p.awaitWritten(disks); err != nil {
 		return err
 	}
-	_, err := oneOf(p.r, disks...).TryUpgrade()
-	return err
+	spared := oneOf(p.r, disks...)
+	for _, n := range disks {
+		if n == spared {
+			continue
+		}
+		if _, err := n.TryUpgrade(); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // awaitWritten waits until all disks have the right data. Under protocol A an answer does not say so.
@@ -127,7 +135,8 @@ func (p *plot) begin(disks []*native.Node, write writer) error {
 		}
 	}
 	for i, b := range p.blocks {
-		b.isStored = slices.ContainsFunc(disks, func(n *native.Node) bool { return p.storedSum(n, b.at) == checksum.Of(b.want) })
+		without := slices.DeleteFunc(slices.Clone(disks), func(n *native.Node) bool { return p.storedSum(n, b.at) == checksum.Of(b.want) })
+		b.isStored = len(without) <= 1
 		if i%4 == 0 {
 			b.isStored, b.isPartial = false, p.r.IntN(2) == 0
 		}
