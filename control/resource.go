@@ -120,14 +120,23 @@ func (q *request) forgetPeer() Result {
 	if r := q.checkPeerID(uint32(p.PeerNodeID)); !r.Succeeded() {
 		return Result{Code: genl.ErrInvalidPeerNodeID, Info: r.Info}
 	}
-	if q.res.Connection(uint32(p.PeerNodeID)) != nil {
+	peer := Peer{q.res.Name, uint32(p.PeerNodeID)}
+	if backend, ok := q.backend.(keyKeeper); ok && p.OnlyKey {
+		return backend.ForgetKey(q.ctx, peer)
+	}
+	if q.res.Connection(peer.NodeID) != nil {
 		return Code(genl.ErrNetConfigured)
 	}
-	peer := Peer{q.res.Name, uint32(p.PeerNodeID)}
 	if backend, ok := q.backend.(recordKeeper); ok && p.KeepRecord {
 		return backend.ForgetPeerKeepingRecord(q.ctx, peer)
 	}
 	return q.backend.ForgetPeer(q.ctx, peer)
+}
+
+// keyKeeper is a Backend that recognises its peers by their keys.
+type keyKeeper interface {
+	// ForgetKey has a resource take the next machine that connects for a peer.
+	ForgetKey(ctx context.Context, p Peer) Result
 }
 
 // recordKeeper is a Backend whose volumes may have a record.

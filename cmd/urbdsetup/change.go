@@ -55,7 +55,7 @@ func (c *call) message() *genl.Message {
 	m := genl.NewMessage(c.command.request, c.minor, flags)
 	id := c.id
 	if c.command.request == genl.CmdForgetPeer {
-		m.Put(&genl.ForgetPeerParms{PeerNodeID: int32(id.PeerNodeID), KeepRecord: c.has("keep-record")})
+		m.Put(&genl.ForgetPeerParms{PeerNodeID: int32(id.PeerNodeID), KeepRecord: c.has("keep-record"), OnlyKey: c.has("only-key")})
 		id.PeerNodeID = genl.NoNode
 	}
 	m.PutContext(id)

@@ -39,7 +39,7 @@ var (
 	showFlags = []flag{{"show-defaults", 'D', getopt.None}, {"json", 'j', getopt.None}}
 	waitFlags = []flag{{"wfc-timeout", 't', getopt.Required}, {"degr-wfc-timeout", 'd', getopt.Required},
 		{"outdated-wfc-timeout", 'o', getopt.Required}, {"wait-after-sb", 'w', getopt.Optional}}
-	forgetFlags = []flag{{"keep-record", 0, getopt.None}}
+	forgetFlags = []flag{{"keep-record", 0, getopt.None}, {"only-key", 0, getopt.None}}
 	peerOld     = []flag{{"overwrite-data-of-peer", 'o', getopt.None}}
 )
 

@@ -134,7 +134,7 @@ func (t *tool) xmlHelp(args []string) int {
 		t.xmlOption(&o)
 	}
 	for _, f := range cmd.flags {
-		if f.name != "overwrite-data-of-peer" && f.name != "watch" && f.name != "keep-record" { // DRBD lists no such
+		if f.name != "overwrite-data-of-peer" && f.name != "watch" && f.name != "keep-record" && f.name != "only-key" { // DRBD lists no such
 			fmt.Fprintf(t.out, "\t<option name=\"%s\" type=\"%s\">\n\t</option>\n", f.name, []string{"flag", "string", "string"}[f.arg])
 		}
 	}

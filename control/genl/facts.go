@@ -16,6 +16,8 @@ type ResourceFacts struct {
 	Unresponsive bool `nla:"2,unresponsive"`
 	// Recovering says why I/O has not gone on since the daemon was restarted; it is empty if I/O has.
 	Recovering string `nla:"3,recovering,max=512"`
+	// KnownPeers has a bit for the node-id of each peer whose key is remembered.
+	KnownPeers uint32 `nla:"35,known_peers"`
 
 	// VoteFolder is where the node keeps its votes. It is empty if the daemon has not looked at that folder.
 	// VotesUnwritable and VotesVolatile say why no new vote can be stored there, and why none outlasts a reboot.
@@ -174,6 +176,11 @@ type ConnectionFacts struct {
 	// SecretIsPublic says that it is the secret of the example that urbd's first releases were shipped with.
 	SecretIsUnchecked bool `nla:"32,secret_is_unchecked"`
 	SecretIsPublic    bool `nla:"33,secret_is_public"`
+	// SecretIsGuessable says that the shared-secret is short, or has few different characters.
+	SecretIsGuessable bool `nla:"34,secret_is_guessable"`
+	// TakesAnybody says that the peer has to prove neither a secret, nor a certificate, nor a key that is remembered.
+	TakesAnybody bool `nla:"35,takes_anybody"`
+	IsKernel     bool `nla:"36,is_kernel"` // The peer is connected, and runs kernel DRBD.
 
 	// Cause is what Reason says, for programs.
 	Cause state.Cause `nla:"40,cause"`

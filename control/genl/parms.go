@@ -130,6 +130,8 @@ type ForgetPeerParms struct {
 	// KeepRecord is urbd's own. The record stays even if it has too few voters left. adjust sets it, because no
 	// administrator has asked for its forget-peer.
 	KeepRecord bool `nla:"64,forget_keep_record,omitzero"`
+	// OnlyKey is urbd's own too. Nothing is forgotten but the key by which the peer is recognised, and the peer may be configured.
+	OnlyKey bool `nla:"65,forget_only_key,omitzero"`
 }
 
 // PathParms is struct path_parms: the two ends of a path.

@@ -62,7 +62,11 @@ func (n *Node) ForgetPeerKeepingRecord(ctx context.Context, p control.Peer) cont
 
 func (n *Node) forgetPeer(ctx context.Context, p control.Peer, keepRecord bool) control.Result {
 	return n.change(ctx, p.Resource, func(r *resource) control.Result {
-		return r.command(ctx, &replication.Command{Kind: replication.CmdForgetPeer, Peer: uint8(p.NodeID), KeepRecord: keepRecord})
+		res := r.command(ctx, &replication.Command{Kind: replication.CmdForgetPeer, Peer: uint8(p.NodeID), KeepRecord: keepRecord})
+		if res.Succeeded() {
+			r.forgetKeys(1 << p.NodeID)
+		}
+		return res
 	})
 }
 

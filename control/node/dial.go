@@ -133,8 +133,9 @@ func (r *resource) dialOnce(ctx context.Context, peer uint8) (s *engine.Streams,
 		return nil, false, &engine.Refused{Cause: state.CauseConfiguration, Why: "the connection to " + r.peerName(uint32(peer)) + " has no path"}
 	}
 
+	r.storeKnownPeersSoon()
 	var took route.Path
-	params := r.dialParams(peer, d.plan)
+	params := r.dialParams(ctx, peer, d.plan)
 	params.Took = func(p route.Path) { took = p }
 	if net := &d.plan.net; net.LoadBalancePaths && net.TransportName != "tcp" {
 		params.Balance = &lanes.Options{PingInt: time.Duration(net.PingInt) * time.Second, KeyBytes: keyBytes(), Changed: func() { r.n.publisher.changed(r.name()) }}
@@ -187,7 +188,7 @@ func (r *resource) prefersLevel101(p *dialPlan) bool {
 }
 
 // dialParams translates a plan into the parameters of the transport.
-func (r *resource) dialParams(peer uint8, p *dialPlan) tcp.Params {
+func (r *resource) dialParams(ctx context.Context, peer uint8, p *dialPlan) tcp.Params {
 	tenth := func(n uint32) time.Duration { return time.Duration(n) * 100 * time.Millisecond }
 	net := &p.net
 	var tls *ktls.Options
@@ -199,6 +200,7 @@ func (r *resource) dialParams(peer uint8, p *dialPlan) tcp.Params {
 		Paths:      p.paths,
 		ConnectInt: time.Duration(net.ConnectInt) * time.Second, PingTimeo: tenth(net.PingTimeo), SockCheckTimeo: tenth(net.SockCheckTimeo),
 		CramAlg: net.CRAMHMACAlg, Secret: net.SharedSecret, AnySecret: p.anySecret, Roams: p.roams, TLS: tls, Encryption: p.encryption(),
+		ExcusesSecret: r.knownPeers.ExcusesSecret(), Key: r.n.ownKey.Get(ctx), Memory: peerMemory{r, uint32(peer), net.Name}, Resource: r.name(),
 		NodeID: p.node, PeerNodeID: peer, Connections: p.connections,
 		MinVersion: 100, MaxVersion: 124, Features: wire.FeaturesOfUrbd, PrefersLevel101: r.prefersLevel101(p),
 		Sndbuf: int(net.SndbufSize), Rcvbuf: int(net.RcvbufSize),

@@ -1,11 +1,16 @@
 package node
 
 import (
+	"math"
 	"slices"
+	"unicode/utf8"
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/internal/option"
+	"github.com/urbd/urbd/internal/release"
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/transport/tcp"
 )
 
@@ -48,14 +53,33 @@ func (r *resource) checkDemand(c *connection, o *control.NetConf) control.Result
 	return control.OK()
 }
 
-func addSecretFacts(r *control.Resource) {
-	for i := range r.Connections {
-		c := &r.Connections[i]
-		c.Facts.SecretIsUnchecked, c.Facts.SecretIsPublic = hasUncheckedSecret(&c.Net), option.IsExampleSecret(c.Net.SharedSecret)
+// addSecretFacts says who could take the place of each peer.
+func (r *resource) addSecretFacts(out *control.Resource, s *replication.Status) {
+	out.Facts.KnownPeers = r.knownPeers.NodeIDs()
+	for i := range out.Connections {
+		c := &out.Connections[i]
+		if c.Net.Witness != "" {
+			continue
+		}
+		f, secret := &c.Facts, c.Net.SharedSecret
+		isRemembered := (c.Net.TLS || c.Net.TLSIsUnset()) && r.knownPeers.Known(c.PeerNodeID, c.Net.Name) != nil
+		f.SecretIsUnchecked = hasUncheckedSecret(&c.Net) && r.knownPeers.ExcusesSecret() && !isRemembered
+		f.SecretIsPublic, f.SecretIsGuessable = option.IsExampleSecret(secret), secret != "" && isGuessable(secret)
+		f.TakesAnybody = secret == "" && !c.Net.TLS && !isRemembered
+		f.IsKernel = slices.ContainsFunc(s.Conns, func(k replication.ConnStatus) bool {
+			return uint32(k.Peer) == c.PeerNodeID && k.State == state.Connected && k.Release < release.Level05
+		})
 	}
 }
 
-// hasUncheckedSecret reports whether a peer can connect without the secret that the options have, by not encrypting.
+// isGuessable reports whether all texts of a secret's length, made of its characters, are few enough to be tried.
+func isGuessable(secret string) bool {
+	const enoughBits = 56
+	characters := slices.Compact(slices.Sorted(slices.Values([]rune(secret))))
+	return float64(utf8.RuneCountInString(secret))*math.Log2(float64(len(characters))) < enoughBits
+}
+
+// hasUncheckedSecret reports whether the options have a secret for which a peer that does not encrypt cannot be asked.
 func hasUncheckedSecret(o *control.NetConf) bool {
 	return o.SharedSecret != "" && o.Witness == "" && o.CRAMHMACAlg == "" && !(o.TLSIsUnset() && o.RequireEncryption)
 }

@@ -53,7 +53,7 @@ func (r *resource) examine(used map[uint32]bool) control.Resource {
 	out.Facts = genl.ResourceFacts{Unresponsive: x == nil, MayPromote: x != nil && s.MayWrite.OK()}
 	out.Facts.LocalFlush = r.n.cfg.LocalFlush
 	out.Facts.CannotGrowInUse = r.n.hasFixedSizes()
-	addSecretFacts(&out)
+	r.addSecretFacts(&out, s)
 	out.Facts.Scrubs = r.scrubFacts()
 	out.Facts.Restore = r.restoreFacts(s)
 	r.addCutVerifies(&out)

@@ -18,7 +18,7 @@ func (r *resource) record() journal.Record {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	role := r.journalledRole()
-	k := journal.Record{BootID: procfs.BootID(), Name: r.name(), Opts: r.opts, Suspend: r.suspended, Votes: r.n.keepsVotes(), TellsUnset: true,
+	k := journal.Record{BootID: procfs.BootID(), Name: r.name(), Opts: r.opts, Suspend: r.suspended, Votes: r.n.keepsVotes(), TellsUnset: true, KnowsPeers: true,
 		Primary: role.primary(), Opened: role == openedPrimary, Forced: role == forcedSecondary, Staleness: uint8(r.staleness)}
 	for _, v := range r.volumes {
 		x := journal.Volume{Number: v.number, Minor: v.minor, Conf: v.conf, Disk: v.disk, Tag: v.tag, Exposed: v.exposed,

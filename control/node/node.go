@@ -23,6 +23,7 @@ import (
 	"github.com/urbd/urbd/internal/health/logbook"
 	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/ondisk/knowndisks"
+	"github.com/urbd/urbd/internal/ondisk/knownpeers"
 	"github.com/urbd/urbd/internal/proc/umh"
 	"github.com/urbd/urbd/internal/scrub"
 	"github.com/urbd/urbd/replication/engine"
@@ -87,6 +88,7 @@ type Node struct {
 	syncOrder    *syncorder.Order
 	sumCache     *engine.SumCache
 	learningTurn scrub.Turn
+	ownKey       *knownpeers.OwnKey
 	knownDisks   *knowndisks.Book // It is nil if Config.VarLib is empty.
 	certificates certs.Cache
 	namespaces   netns.Table
@@ -140,6 +142,7 @@ func New(cfg Config) (*Node, error) {
 		n.knownDisks = knowndisks.Open(cfg.VarLib)
 		n.noteMountedDisks()
 	}
+	n.ownKey = n.newOwnKey()
 	n.publisher.init(n)
 	n.endFolderWatch = n.watchVoteFolder()
 	if n.linkWatcher, err = linkwatch.Start(n.connector.Retry, cfg.Log); err != nil {

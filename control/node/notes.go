@@ -25,6 +25,7 @@ const (
 	topicRestore   topic = 3 // An unfinished.Note.
 	topicService   topic = 4 // The note of a promoter.
 	topicVote      topic = 5 // A voteNote.
+	topicKey       topic = 7 // A keyNote. The number before it is engine.TopicOpening.
 )
 
 // sendNote sends a note to a peer.
@@ -48,6 +49,8 @@ func (r *resource) onNote(from uint8, note []byte) {
 		r.onServiceNote(from, text)
 	case topicVote:
 		r.onVoteNote(from, text)
+	case topicKey:
+		r.onKeyNote(from, text)
 	case topicScrub:
 		var n scrub.Note
 		if jsonform.Unmarshal(text, &n) == nil {

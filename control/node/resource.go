@@ -14,6 +14,7 @@ import (
 	"github.com/urbd/urbd/control/node/internal/frontend"
 	"github.com/urbd/urbd/internal/backup/unfinished"
 	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/ondisk/knownpeers"
 	"github.com/urbd/urbd/internal/scrub"
 	"github.com/urbd/urbd/internal/scrub/rescued"
 	"github.com/urbd/urbd/internal/view/views"
@@ -67,6 +68,9 @@ type resource struct {
 	scrubs       *scrub.Keeper
 	rescued      *rescued.Saver
 	restores     *unfinished.Keeper
+
+	knownPeers  *knownpeers.Book
+	forgottenBy chan uint8 // The peers that have answered a keyNote.
 
 	mu               sync.Mutex // It guards the fields from here to accessChanged.
 	opts             control.ResourceOpts
@@ -156,6 +160,8 @@ func (n *Node) newResource(name string) *resource {
 	r.life, r.endLife = context.WithCancel(context.Background())
 	n.cfg.Logbook.ForgetResource(name)
 	r.loadVerifies()
+	r.openKnownPeers()
+	r.forgottenBy = make(chan uint8, maxNodes)
 	r.scrubs = scrub.NewKeeper(scrubbedResource{r}, r.home, n.learningTurn, r.log)
 	r.spawn(func() { r.scrubs.Run(r.life) })
 	r.rescued = rescued.NewSaver(r.life, r.home, r.log)

@@ -105,7 +105,7 @@ func (k *keyKeeper) renew(ctx context.Context) {
 			<-ctx.Done()
 			return
 		}
-		params := k.r.dialParams(k.peer, p)
+		params := k.r.dialParams(ctx, k.peer, p)
 		if k.secret != nil { // It stays encrypted, whatever the options say of the next connection.
 			params.Encryption = &tcp.Encryption{Joins: k.secret}
 		}

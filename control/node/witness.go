@@ -127,7 +127,7 @@ func (r *resource) dialWitness(ctx context.Context, peer uint8, d *dialing) (*en
 	if err != nil {
 		return nil, &engine.Refused{Cause: state.CauseConfiguration, Why: err.Error()}
 	}
-	listening := r.dialParams(peer, d.plan)
+	listening := r.dialParams(ctx, peer, d.plan)
 	var last atomic.Value
 	p.Trouble = func(err error) {
 		cause := bind.CauseOf(err)

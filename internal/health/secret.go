@@ -9,22 +9,36 @@ import (
 // This file judges who can read a connection, and who can take the place of a peer.
 
 func (j *judge) secrets() {
-	var public, unchecked, inClear []string
+	var public, unchecked, guessable, kernels, unknown, inClear []string
 	for i := range j.r.Connections {
-		switch c := &j.r.Connections[i]; {
-		case c.Facts.SecretIsPublic:
+		c := &j.r.Connections[i]
+		switch f := &c.Facts; {
+		case f.SecretIsPublic:
 			public = append(public, c.Net.Name)
-		case c.Facts.SecretIsUnchecked:
+		case f.SecretIsUnchecked:
 			unchecked = append(unchecked, c.Net.Name)
+		case f.SecretIsGuessable:
+			guessable = append(guessable, c.Net.Name)
+		case f.TakesAnybody && f.IsKernel:
+			kernels = append(kernels, c.Net.Name)
+		case f.TakesAnybody && c.Info.State == genl.Connected:
+			unknown = append(unknown, c.Net.Name)
 		}
-		if c := &j.r.Connections[i]; isInClearUnasked(c) {
+		if isInClearUnasked(c) {
 			inClear = append(inClear, c.Net.Name)
 		}
 	}
-	j.weakSecret(public, "is that of urbd's old example, which everybody can read",
-		"Give the resource a secret of its own, such as 'openssl rand -hex 24' prints, in the section 'net' on all nodes.")
-	j.weakSecret(unchecked, "is not checked if the peer does not encrypt, because cram-hmac-alg is not set",
+	const newSecret = "Give the resource a secret of its own, such as 'openssl rand -hex 24' prints, in the section 'net' on all nodes."
+	j.weakSecret(Critical, public, "is that of urbd's old example, which everybody can read", newSecret)
+	j.weakSecret(Critical, unchecked, "is not checked if the peer does not encrypt, because cram-hmac-alg is not set",
 		"See that all nodes have the same secret, and add 'cram-hmac-alg sha256;' to the section 'net' on all of them.")
+	j.weakSecret(Warning, guessable, "is easy to guess, and whoever reaches the port can test guesses on a machine of their own", newSecret)
+	j.weakSecret(Warning, kernels, "is not set, and kernel DRBD has no key by which it could be recognised",
+		newSecret+" Add 'cram-hmac-alg sha256;' there too.")
+	if len(unknown) > 0 {
+		j.note("Any machine with the address of %s is accepted, because no shared-secret is set and no key is remembered. "+
+			"A peer shows a key from urbd 0.6 on, if it encrypts and its /var/lib/urbd outlasts a reboot.", prose.List(unknown, "or"))
+	}
 	if len(inClear) > 0 {
 		j.note("The data cross the network to %s in clear text. Encryption needs urbd 0.5 or later on both nodes, and no 'tls no' on either.", prose.List(inClear, "and"))
 	}
@@ -34,11 +48,11 @@ func isInClearUnasked(c *control.Connection) bool {
 	return c.Info.State == genl.Connected && c.Net.TLSIsUnset() && !c.Stats.Encrypted
 }
 
-func (j *judge) weakSecret(peers []string, flaw, remedy string) {
+func (j *judge) weakSecret(level Level, peers []string, flaw, remedy string) {
 	if len(peers) == 0 {
 		return
 	}
-	f := Finding{Kind: WeakSecret, Level: Critical, Peer: peers[0], Reason: "The shared-secret for " + prose.List(peers, "and") + " " + flaw + ".",
+	f := Finding{Kind: WeakSecret, Level: level, Peer: peers[0], Reason: "The shared-secret for " + prose.List(peers, "and") + " " + flaw + ".",
 		Doing: "The daemon connects all the same.", Risk: "Whoever can use a peer's address can read and overwrite the volume.",
 		Next: remedy + " Then run on each node: urbdadm adjust " + j.r.Name, Commands: []Command{}} // No command edits the files.
 	if len(peers) > 1 {

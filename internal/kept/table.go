@@ -51,6 +51,7 @@ var (
 	BackupFolder = add(Row{Root: VarLib, Pattern: "backup-folders/KEY.json", AtRename: Follows, AtEnd: Removed}) // See FolderNote.
 	History      = add(Row{Root: VarLib, Pattern: "service-history/NAME.json", AtRename: Follows, AtEnd: Removed})
 	Names        = add(Row{Root: VarLib, Pattern: "names/NAME.json", AtRename: Follows, AtEnd: Removed})
+	Peers        = add(Row{Root: VarLib, Pattern: "peers/NAME.json", AtRename: Follows, AtEnd: Removed})
 	Disk         = add(Row{Root: VarLib, Pattern: "disks/NAME.NODE.VOLUME", AtRename: Follows, AtEnd: Removed})
 	DiskSize     = add(Row{Root: VarLib, Pattern: "drbd-minor-MINOR.lkbd", AtEnd: Removed})
 	Renaming     = add(Row{Root: VarLib, Pattern: "renames/NAME"}) // It is a link to the new name. See rule 2.
@@ -100,6 +101,9 @@ var (
 	PathRestores = add(Row{Root: VarLib, Pattern: "restore/paths"})
 	_            = add(Row{Root: VarLib, Pattern: "bin"})     // The chart copies the tools here.
 	_            = add(Row{Root: VarLib, Pattern: "volumes"}) // The CSI driver keeps its disks here, and removes them itself.
+
+	NodeKey     = add(Row{Root: VarLib, Pattern: "node-key.json"})
+	NodeKeyCopy = add(Row{Root: Run, Pattern: "node-key.json"})
 
 	Notify         = add(Row{Root: Etc, Pattern: "notify.json"})
 	NotifyBook     = add(Row{Root: VarLib, Pattern: "notify-book.json"})

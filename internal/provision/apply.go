@@ -9,6 +9,7 @@ import (
 
 	"github.com/urbd/urbd/internal/health"
 	"github.com/urbd/urbd/internal/provision/reshape"
+	"github.com/urbd/urbd/internal/release"
 )
 
 // change is one run of apply.
@@ -185,10 +186,25 @@ func (c *change) prepare(p *participant) error {
 			return err
 		}
 	}
+	if err := c.introduce(p); err != nil {
+		return err
+	}
 	for _, d := range t.newDisks {
 		q := changeRequest{Volume: d.volume, Slots: d.slots, Need: d.need, Sums: d.sums, Stamp: c.stamp(p, d.volume), Disk: d.data, MetaDisk: d.meta}
 		if _, err := p.do(stepPrepare, q); err != nil {
 			return err
+		}
+	}
+	return nil
+}
+
+// introduce has the nodes accept the key of a machine that joins.
+func (c *change) introduce(p *participant) error {
+	for _, o := range c.reached() {
+		if c.joins(p) && o != p && o.session.Level >= release.Level06 {
+			if _, err := o.do(stepAccept, changeRequest{Newcomer: uint32(c.targets[p.name].wanted.ID)}); err != nil {
+				return err
+			}
 		}
 	}
 	return nil

@@ -20,6 +20,7 @@ import (
 	"github.com/urbd/urbd/internal/folders"
 	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/notify/notifyfile"
+	"github.com/urbd/urbd/internal/ondisk/knownpeers"
 	"github.com/urbd/urbd/internal/proc/systemd"
 	"github.com/urbd/urbd/internal/service"
 	"github.com/urbd/urbd/internal/service/servicefile"
@@ -53,6 +54,8 @@ func (a *agent) doChange(s step, q *changeRequest, r *changeReply) (err error) {
 		err = a.enrol()
 	case stepUnvote:
 		err = kept.Usual().Forget(a.job.Resource, nil)
+	case stepAccept:
+		err = a.acceptPeer(q.Newcomer)
 	case stepPrepare:
 		err = a.prepareDisk(q)
 	case stepPart:
@@ -248,6 +251,23 @@ func (a *agent) forget(ids []int) error {
 		if err := run(a.program("urbdsetup"), "forget-peer", a.job.Resource, strconv.Itoa(id), "--keep-record"); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// acceptPeer leaves the keys to the daemon while the resource is up.
+func (a *agent) acceptPeer(nodeID uint32) error {
+	switch r, err := a.state(); {
+	case err != nil:
+		return err
+	case r == nil:
+		book, _ := knownpeers.Open(kept.NewHome(kept.Usual(), a.job.Resource), true) // A file that cannot be read has no keys.
+		if book.NodeIDs()&(1<<nodeID) != 0 {
+			book.Forget(1 << nodeID)
+			return book.Store()
+		}
+	case r.Facts.KnownPeers&(1<<nodeID) != 0:
+		return run(a.program("urbdsetup"), "forget-peer", a.job.Resource, strconv.Itoa(int(nodeID)), "--only-key")
 	}
 	return nil
 }

@@ -14,6 +14,7 @@ const (
 	stepLock    step = "lock"    // waits for the end of an earlier run, and keeps later ones out
 	stepEnrol   step = "enrol"   // enables the units of a node that is about to get its file
 	stepUnvote  step = "unvote"  // removes votes and other files that are left over from an earlier membership
+	stepAccept  step = "accept"  // forgets the key of a node that joins, which may have been installed anew
 	stepPrepare step = "prepare" // makes meta data on a new disk
 	stepPart    step = "part"    // ends the connection to the witness
 	stepWrite   step = "write"   // writes the file
@@ -39,6 +40,8 @@ type changeRequest struct {
 	Wipe     bool   // stepErase: the data go too.
 
 	WaivesRedundancy bool `json:",omitzero"` // stepAdjust
+
+	Newcomer uint32 `json:",omitzero"` // stepAccept: its node-id
 
 	Sums *sumsWish `json:",omitempty"` // stepPrepare: nil for a disk without checksums
 

@@ -56,6 +56,8 @@ const (
 	CauseAuthentication      Cause = 53
 	CauseWitnessRefuses      Cause = 54 // The witness does not know the token, or has no room.
 	CauseWitnessSilent       Cause = 55 // A witness that this node cannot dial has not called.
+	CauseStranger            Cause = 56 // The peer does not prove the key that this node remembers for it.
+	CauseUnknownToPeer       Cause = 57 // The peer remembers another key for this node.
 )
 
 // Something has failed. IsFault knows the first and the last of these.

@@ -78,6 +78,7 @@ var rules = []rule{
 	{dir: "internal/proc/umh", allow: []string{unix}},
 	{dir: "internal/remote", allow: []string{"internal/cli/..."}},
 	{dir: "internal/ondisk/votes", allow: []string{unix}},
+	{dir: "internal/ondisk/knownpeers"},
 	{dir: "internal/ondisk/knowndisks", allow: []string{"replication/actlog", "replication/checksum", "replication/md/...", unix}},
 
 	// What the daemon and the tools say to each other.

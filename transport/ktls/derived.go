@@ -59,7 +59,7 @@ func derive(c net.Conn, secret []byte, purpose string, server bool, verify func(
 	d := &Derived{records: &usertls.Stream{Conn: &recordwise{Conn: c}}, purpose: purpose, server: server}
 	d.Conn, d.session, err = agree(d.records, server, &tls.Config{
 		Certificates:                []tls.Certificate{{Certificate: [][]byte{certificate}, PrivateKey: key}},
-		CurvePreferences:            []tls.CurveID{tls.X25519}, // Each flight then fits into one small packet.
+		CurvePreferences:            []tls.CurveID{tls.X25519, tls.CurveP256}, // Each flight fits into one small packet. FIPS 140 allows only P-256.
 		DynamicRecordSizingDisabled: true,
 		VerifyConnection:            verify,
 	})
@@ -93,6 +93,9 @@ func (d *Derived) Secret() []byte {
 	}
 	return secret
 }
+
+// Ends returns the values that stand for the two ends of this handshake.
+func (d *Derived) Ends() Ends { return d.session.ends }
 
 // Install leaves the rest to the kernel. Nothing may have been read or written through d. After an error c is of no use.
 func (d *Derived) Install(c *net.TCPConn) error { return d.session.installOn(c) }

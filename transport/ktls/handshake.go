@@ -25,12 +25,28 @@ type Options struct {
 // Secure does the handshake on c, within its deadline, with a peer that has to have that
 // name, and leaves the rest to the kernel. Who has accepted c is the server. After an error
 // c is of no use. It returns the certificates that the peer has shown.
-func (cr *Credentials) Secure(c *net.TCPConn, peer string, server bool) ([]*x509.Certificate, error) {
+func (cr *Credentials) Secure(c *net.TCPConn, peer string, server bool) ([]*x509.Certificate, Ends, error) {
 	k, err := cr.handshake(c, peer, server)
 	if err != nil {
-		return nil, err
+		return nil, Ends{}, err
 	}
-	return k.shown, k.installOn(c)
+	return k.shown, k.ends, k.installOn(c)
+}
+
+// Ends has a value for each end of one handshake (RFC 8446, 7.5). Our Ours is the peer's Theirs, unless somebody stands
+// between us.
+type Ends struct{ Ours, Theirs [32]byte }
+
+func endsOf(s *tls.ConnectionState, server bool) Ends {
+	both, err := s.ExportKeyingMaterial("EXPERIMENTAL urbd ends", nil, 64)
+	if err != nil {
+		panic("ktls: export the values of the ends: " + err.Error())
+	}
+	ofClient, ofServer := [32]byte(both[:32]), [32]byte(both[32:])
+	if server {
+		return Ends{Ours: ofServer, Theirs: ofClient}
+	}
+	return Ends{Ours: ofClient, Theirs: ofServer}
 }
 
 func (k *session) installOn(c *net.TCPConn) error {
@@ -47,6 +63,7 @@ type session struct {
 	suite         uint16
 	send, receive []byte              // traffic secrets
 	shown         []*x509.Certificate // by the peer
+	ends          Ends
 }
 
 func (cr *Credentials) handshake(c net.Conn, peer string, server bool) (*session, error) {
@@ -81,7 +98,7 @@ func agree(c net.Conn, server bool, config *tls.Config) (*tls.Conn, *session, er
 		panic("ktls: a handshake without traffic secrets")
 	}
 	is := conn.ConnectionState()
-	return conn, &session{is.CipherSuite, log[ours], log[theirs], is.PeerCertificates}, nil
+	return conn, &session{is.CipherSuite, log[ours], log[theirs], is.PeerCertificates, endsOf(&is, server)}, nil
 }
 
 // secrets is a key log, by label: crypto/tls gives its secrets away in no other manner.

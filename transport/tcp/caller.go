@@ -70,6 +70,9 @@ func (cs *calls) answer(ctx context.Context, p Params, path route.Path, data, co
 		challenges: &cs.connector.challenges, kernel: &cs.connector.kernel}
 	peek(ctx, data, make([]byte, 1), p.SockCheckTimeo) // The caller speaks first, and checks its sockets before that.
 	res, err := a.handshake(ctx)
+	if !p.Renewal && (errors.Is(err, ErrStranger) || errors.Is(err, ErrUnknownToPeer)) { // This caller has proved the secret.
+		p.trouble(err)
+	}
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	if err != nil || cs.isOver || cs.proved != nil {

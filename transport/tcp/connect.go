@@ -163,6 +163,8 @@ type attempt struct {
 	ownTLS      [2]*ktls.Derived // data and control, if the Link is to encrypt them
 	lacksSecret bool             // the peer has a shared-secret, and we have none
 
+	dataEnds, controlEnds ktls.Ends // of the TLS handshakes, with certificates or without
+
 	doubtsCaller bool // the peer has called from an address that no path names
 	isDoubted    bool // the peer says that of us
 

@@ -8,6 +8,7 @@
 //	               ──► a TLS handshake on each and both packets again, if both
 //	                   encrypt without certificates (encryption.go)
 //	               ──► otherwise P_AUTH_CHALLENGE, P_AUTH_RESPONSE both ways, if there is a secret
+//	               ──► the key in an encrypted P_HELLO is remembered, or has to be the known one (identity.go)
 //	               ──► Result: two descriptors, out of Go's poller, nothing read ahead
 //
 // Both nodes do the same at the same time, so their connects may cross; the

@@ -72,6 +72,7 @@ func (a *attempt) encrypt(ctx context.Context) (err error) {
 	if !control.PeerKnows(a.secret) {
 		return errors.New("the peer's control stream belongs to another connection")
 	}
+	a.dataEnds, a.controlEnds = data.Ends(), control.Ends()
 	// A path that leaves a connection is shut down behind its last chunk, of which the kernel's TLS may drop the end.
 	if a.chunked || !a.kernel.usable() {
 		a.ownTLS = [2]*ktls.Derived{data, control}

@@ -14,6 +14,8 @@ var (
 	ErrPeerInClear    = errors.New("the peer does not encrypt, and 'require-encryption yes' demands that")
 	ErrTLSHandshake   = errors.New("the handshake with certificates has failed")
 	ErrAuthentication = errors.New("the nodes do not have the same secret")
+	ErrStranger       = errors.New("the peer is not the machine that this node remembers")
+	ErrUnknownToPeer  = errors.New("the peer remembers another key for this node")
 )
 
 // Refused is an end for good: the connection goes StandAlone.

@@ -21,6 +21,8 @@ const (
 	level118 = 118 // the first of 9's dialect that is spoken here
 )
 
+var errSecretUnproved = fail(ErrAuthentication, "authentication: the peer has not proved the shared-secret. Kernel DRBD needs 'cram-hmac-alg sha256;' on all nodes for that")
+
 // handshake agrees on a level and authenticates, on the data stream.
 func (a *attempt) handshake(ctx context.Context) (*Result, error) {
 	if a.p.TLS != nil {
@@ -41,6 +43,10 @@ func (a *attempt) handshake(ctx context.Context) (*Result, error) {
 	if theirs.isMisread {
 		return nil, errMisread
 	}
+	shown, err := a.recognise(theirs.Proof)
+	if err != nil {
+		return nil, err
+	}
 	common := a.options() & theirs.Options
 	l, err := a.p.agree(theirs, common)
 	if err != nil {
@@ -50,12 +56,20 @@ func (a *attempt) handshake(ctx context.Context) (*Result, error) {
 	if common&wire.BareSecret != 0 {
 		alg = "sha256"
 	}
-	if alg != "" && a.secret == nil { // Otherwise the keys have proved the secret.
-		if err := a.authenticate(ctx, l, alg); err != nil {
-			return nil, err
-		}
+	switch {
+	case a.secret != nil: // The keys have proved the secret.
+	case alg != "":
+		err = a.authenticate(ctx, l, alg)
+	case a.p.Secret != "" && !a.p.AnySecret && !a.p.ExcusesSecret:
+		err = errSecretUnproved
 	}
-	encrypted := a.p.TLS != nil || a.secret != nil
+	if err == nil {
+		err = a.remember(shown)
+	}
+	if err != nil {
+		return nil, err
+	}
+	encrypted := a.isEncrypted()
 	a.p.Log.Info().Bool("encrypted", encrypted).Msg("streams are ready")
 	return &Result{Data: -1, Control: -1, Version: l.Version, Features: l.Features, Release: theirs.Release, Resolve: a.resolve,
 		Encrypted: encrypted, Secret: a.secret, Renewable: encrypted && common&wire.Renewable != 0}, nil

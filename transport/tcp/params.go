@@ -1,6 +1,7 @@
 package tcp
 
 import (
+	"crypto/ed25519"
 	"math/rand/v2"
 	"net/netip"
 	"time"
@@ -26,9 +27,16 @@ type Params struct {
 	PingTimeo      time.Duration // ping-timeout; the peer has four of it for each packet of the handshake; default 500 ms
 	SockCheckTimeo time.Duration // sock-check-timeo: before both sockets are looked at again; default PingTimeo
 
-	CramAlg   string // cram-hmac-alg, "": only another urbd is asked for the secret
+	CramAlg   string // cram-hmac-alg, "": only another urbd can prove the secret
 	Secret    string // shared-secret
 	AnySecret bool   // the peer may have another Secret; it does not go with CramAlg
+	// ExcusesSecret lets a peer in that cannot be asked for Secret, because it does not encrypt and there is no CramAlg.
+	ExcusesSecret bool
+
+	// These three say who the nodes are (identity.go).
+	Key      ed25519.PrivateKey // of this node; nil: it shows none
+	Memory   Memory             // nil: any machine is taken for the peer
+	Resource string             // its name on this node
 
 	TLS        *ktls.Options  // with certificates; nil: none
 	Encryption *Encryption    // without certificates; nil: in clear, unless there is TLS

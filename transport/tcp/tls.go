@@ -23,10 +23,11 @@ func (a *attempt) secure(ctx context.Context) error {
 	var both sync.WaitGroup
 	streams, accepted := []*net.TCPConn{a.data, a.control}, []bool{!a.dialed, a.resolve}
 	shown := make([][]*x509.Certificate, len(streams))
+	ends := []*ktls.Ends{&a.dataEnds, &a.controlEnds}
 	for i, c := range streams {
 		both.Go(func() { // side by side: the peer may take them in any order
 			err := within(ctx, c, max(o.Timeout, a.p.firstTimeout()), func() (err error) {
-				shown[i], err = credentials.Secure(c, o.Peer, accepted[i])
+				shown[i], *ends[i], err = credentials.Secure(c, o.Peer, accepted[i])
 				return err
 			})
 			if err != nil {

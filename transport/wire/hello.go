@@ -9,6 +9,23 @@ const MarkOfUrbd = 0x75726264_9d3c5ae1 // The first half is "urbd" in ASCII.
 type Hello struct {
 	Release release.Level
 	Options Options
+	Proof   *Proof // It is nil in clear text.
+}
+
+// Proof says who has sent a P_HELLO over an encrypted stream, and to which connection that stream belongs.
+type Proof struct {
+	Key       [32]byte // The sender's Ed25519 key, or zeroes if it has none.
+	Signature [64]byte // That key signs the sender's end of the data stream.
+	Expected  [32]byte // The key that the sender demands of the receiver, or zeroes.
+
+	Control                 [32]byte // The sender's end of the control stream.
+	Resource, Local, Remote [32]byte // The SHA-256 of the resource's name, and of the addresses of the path, as the sender has them.
+}
+
+const proofLen = 6*32 + 64
+
+func (p *Proof) fields() [][]byte {
+	return [][]byte{p.Key[:], p.Signature[:], p.Expected[:], p.Control[:], p.Resource[:], p.Local[:], p.Remote[:]}
 }
 
 const helloLen = 8
@@ -44,10 +61,23 @@ const (
 
 // Packet returns the P_HELLO that carries h.
 func (h Hello) Packet() *Packet {
-	return &Packet{Code: PHello, Bytes: be.AppendUint32(be.AppendUint32(nil, uint32(h.Release)), uint32(h.Options))}
+	b := be.AppendUint32(be.AppendUint32(nil, uint32(h.Release)), uint32(h.Options))
+	if h.Proof != nil {
+		for _, field := range h.Proof.fields() {
+			b = append(b, field...)
+		}
+	}
+	return &Packet{Code: PHello, Bytes: b}
 }
 
 // HelloIn returns what a decoded P_HELLO says.
 func HelloIn(p *Packet) Hello {
-	return Hello{release.Level(be.Uint32(p.Bytes)), Options(be.Uint32(p.Bytes[4:]))}
+	h := Hello{Release: release.Level(be.Uint32(p.Bytes)), Options: Options(be.Uint32(p.Bytes[4:]))}
+	if rest := p.Bytes[helloLen:]; len(rest) >= proofLen {
+		h.Proof = new(Proof)
+		for _, field := range h.Proof.fields() {
+			rest = rest[copy(field, rest):]
+		}
+	}
+	return h
 }

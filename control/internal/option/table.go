@@ -148,7 +148,7 @@ var netOptions = in(SectionNet, GroupNet,
 	done(boolean("allow-two-primaries", "no", nc(24, "two_primaries", 1))).
 		says("Two nodes may be Primary at the same time. Use it only for a cluster file system or a live migration: it destroys ext4 or XFS that both nodes mount."),
 	done(text("cram-hmac-alg", "", nc(2, "cram_hmac_alg", 0))).
-		says("On a connection in clear or with 'tls yes', the nodes prove with this hash algorithm, such as sha256, that they know shared-secret. Without it, a peer that does not encrypt can connect without the secret."),
+		says("On a connection in clear or with 'tls yes', the nodes prove with this hash algorithm, such as sha256, that they know shared-secret. Without it, kernel DRBD cannot prove the secret."),
 	done(text("shared-secret", "", nc(1, "shared_secret", 0))).
 		says("Only a peer that knows this password may connect. Set cram-hmac-alg or require-encryption with it. Give each resource a long, random secret of its own."),
 	done(enum("after-sb-0pri", "disconnect", nc(17, "after_sb_0p", 32), "disconnect", "discard-younger-primary", "discard-older-primary",

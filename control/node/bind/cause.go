@@ -22,6 +22,8 @@ var causes = []struct {
 	{tcp.ErrPeerInClear, state.CausePeerInClear},
 	{tcp.ErrTLSHandshake, state.CauseTLSHandshake},
 	{tcp.ErrAuthentication, state.CauseAuthentication},
+	{tcp.ErrStranger, state.CauseStranger},
+	{tcp.ErrUnknownToPeer, state.CauseUnknownToPeer},
 	{unix.EBADMSG, state.CauseDamagedPacket}, // The kernel's TLS says so of a record that it cannot decrypt.
 	{unix.ECONNRESET, state.CausePeerCloses},
 	{unix.EPIPE, state.CausePeerCloses},

@@ -60,6 +60,7 @@ var flagSentences = map[string]string{
 	"--verbose":                "Show all fields, also those that have their usual values.",
 	"--set-defaults":           "Give the options that are not named their default values.",
 	"--keep-record":            "Keep the record even if too few of its voters are left. adjust forgets nodes in this way.",
+	"--only-key":               "Forget only the key by which the peer is recognised, as 'urbdadm accept-peer' does.",
 	"--overwrite-data-of-peer": "This is an old name of --force.",
 	"show --json":              "Print the configuration as JSON, for programs.",
 	"--show-defaults":          "Also show the options that have their default values.",

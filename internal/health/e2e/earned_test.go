@@ -16,14 +16,14 @@ import (
 // In these tests all disks are UpToDate, and yet the resource is not OK.
 
 func TestFileAgainstWhatRuns(t *testing.T) {
-	c := native.New(t, native.Options{DiskMB: 16, Spare: 1, Net: `cram-hmac-alg sha256; shared-secret "one";`})
+	c := native.New(t, native.Options{DiskMB: 16, Spare: 1, Net: `cram-hmac-alg sha256; shared-secret "one, which is long enough";`})
 	a, b := c.Nodes[0], c.Nodes[1]
 	says(t, a, "health -v", 0, "ok: nodes: ", "ok: configuration: ", "ok: fail-over: ", "ok: errors: ")
 	const third = `on gamma { node-id 2; address 10.77.0.99:7789; volume 0 { device minor 30; disk none; } } connection-mesh { hosts alpha beta gamma; } on beta`
 	for edit, want := range map[string]string{
 		"s|on beta|" + third + "|":                             "gamma is in the configuration, but the daemon has no such peer",
 		"s|" + a.Disk(0).Path + ";|" + a.Disk(1).Path + ";|":   "Only if the disk is to be replaced",
-		"s|protocol C|protocol A|; s|\"one\"|\"two\"|":         "than is configured for: protocol, shared-secret.",
+		"s|protocol C|protocol A|; s|\"one,|\"two,|":           "than is configured for: protocol, shared-secret.",
 		"s|:7789|:7790|":                                       "other addresses than are configured",
 		"s|on alpha|on omega|":                                 "does not give it to a host named alpha",
 		"s|^disk {|handlers { split-brain \"/no/such\"; } &|":  "/no/such, which does not exist",
@@ -50,7 +50,7 @@ func TestFileAgainstWhatRuns(t *testing.T) {
 	obey(c, onlyFinding(t, a, health.ConfigDiffers, "ping-int"))
 	says(t, a, "health", 0)
 
-	a.Shell(`sed 's|"one"|"two"|' /etc/urbd.conf >/run/edited.conf; urbdadm -c /run/edited.conf adjust r0`)
+	a.Shell(`sed 's|"one,|"two,|' /etc/urbd.conf >/run/edited.conf; urbdadm -c /run/edited.conf adjust r0`)
 	says(t, a, "-c /run/edited.conf health", 1, "it is not known whether beta has the same")
 
 	b.Shell("urbdadm down r0; sed 's|on beta|on former|' /etc/urbd.conf >/run/edited.conf")

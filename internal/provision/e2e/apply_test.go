@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/scripts/test/native"
 )
 
 const threeNodes = "alpha:/dev/sdb beta:/dev/sdb gamma:none"
@@ -79,7 +80,8 @@ func TestApply_Refusals(t *testing.T) {
 }
 
 func TestApply_LostNodes(t *testing.T) {
-	w := newWorkshop(t, threeNodes, "alpha", "beta", "gamma", "delta")
+	machines := freshMachinesWith(t, native.Options{Nodes: []string{"alpha", "beta", "gamma", "delta"}, LastingVotes: true})
+	w := newWorkshopOf(newReaderOf(t, machines), threeNodes)
 	alpha, beta, gamma := w.Nodes[0], w.Nodes[1], w.Nodes[2]
 	const wanted = "alpha:/dev/sdb gamma:none delta:/dev/sdb"
 	beta.Run("mv", "/etc/ssh/authorized", "/etc/ssh/away")
@@ -106,9 +108,10 @@ func TestApply_LostNodes(t *testing.T) {
 	w.refuses(alpha, "apply demo --yes beta:none "+wanted, "run 'urbdadm destroy demo' there")
 	expectText(t, w.on("beta", "urbdadm destroy demo --yes"), "beta is no longer a node of demo")
 
-	// gamma is installed anew.
+	// gamma is installed anew, so it has another key than the others remember.
+	alpha.Run("grep", `"gamma"`, "/var/lib/urbd/peers/demo.json")
 	w.cutPower(gamma)
-	gamma.Shell("rm -rf /etc/urbd.* /var/lib/urbd/* " + enabledLink)
+	gamma.Shell("rm -rf /etc/urbd.* /run/urbd/node-key.json /var/lib/urbd/* " + enabledLink)
 	gamma.Boot()
 	expectText(t, w.apply(alpha, wanted), "Set gamma up anew, with node-id 2")
 	w.endLoad()

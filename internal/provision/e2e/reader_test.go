@@ -55,7 +55,10 @@ type reader struct {
 }
 
 func newReader(t *testing.T, names ...string) *reader {
-	c := freshMachines(t, names...)
+	return newReaderOf(t, freshMachines(t, names...))
+}
+
+func newReaderOf(t *testing.T, c *native.Cluster) *reader {
 	c.Each(func(n *native.Node) {
 		servicelab.StartManager(t, n.Node, readerUnits)
 		for name, script := range standIns {

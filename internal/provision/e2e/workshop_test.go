@@ -29,7 +29,11 @@ type workshop struct {
 }
 
 func newWorkshop(t *testing.T, nodes string, machines ...string) *workshop {
-	w := &workshop{reader: newReader(t, machines...)}
+	return newWorkshopOf(newReader(t, machines...), nodes)
+}
+
+func newWorkshopOf(r *reader, nodes string) *workshop {
+	w := &workshop{reader: r}
 	w.primary = w.Nodes[0]
 	w.on("alpha", "urbdadm init demo "+nodes+" && urbdadm wait-sync demo")
 	if len(strings.Fields(nodes)) > 2 {

@@ -35,7 +35,7 @@ type Options struct {
 
 	Checksums    bool // The disks keep checksums, and so offer a little less.
 	NoTimeouts   bool // The configuration names no time-outs, so the daemons use their own.
-	LastingVotes bool // /var/lib/urbd is on the machine's disk, and not in memory.
+	LastingVotes bool // /var/lib/urbd is on the machine's disk, and not in memory. Only such a node has a key.
 
 	Diskless    []string // those of Nodes that have no disks
 	Connections string   // sections that take the place of the full mesh

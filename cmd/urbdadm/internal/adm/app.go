@@ -203,7 +203,7 @@ func (a *app) refuseConfig(err error) int {
 	return a.refuse(exitExecute, err, checkFile) // it could not be read at all
 }
 
-// unusedSecrets warns of connections that have a secret and do not ask every peer for it.
+// unusedSecrets warns of connections that have a secret and cannot ask every peer for it.
 func (a *app) unusedSecrets() (all []config.Warning) {
 	secret, alg := config.Find(config.SectionNet, "shared-secret"), config.Find(config.SectionNet, "cram-hmac-alg")
 	seen := map[config.Pos]bool{}
@@ -216,7 +216,7 @@ func (a *app) unusedSecrets() (all []config.Warning) {
 				continue
 			}
 			seen[k.Net[i].Pos] = true
-			all = append(all, config.Warning{Pos: k.Net[i].Pos, Text: "without cram-hmac-alg, a peer that does not encrypt is not asked for the shared-secret: add 'cram-hmac-alg sha256;' on all nodes"})
+			all = append(all, config.Warning{Pos: k.Net[i].Pos, Text: "without cram-hmac-alg, kernel DRBD cannot prove the shared-secret: add 'cram-hmac-alg sha256;' on all nodes"})
 		}
 	}
 	return all

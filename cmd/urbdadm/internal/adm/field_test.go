@@ -142,7 +142,7 @@ func TestUnusedSecret(t *testing.T) {
 			t.Fatal(err)
 		}
 		argv0, _ := fakeTools(t, "")
-		if _, stderr, _ := run(argv0, "-c", conf, "sh-nop"); strings.Contains(stderr, "conf:1: without cram-hmac-alg, a peer that does not encrypt") != warned {
+		if _, stderr, _ := run(argv0, "-c", conf, "sh-nop"); strings.Contains(stderr, "conf:1: without cram-hmac-alg, kernel DRBD cannot prove") != warned {
 			t.Errorf("%s\n%s", net, stderr)
 		}
 	}

@@ -55,6 +55,7 @@ var tasks = []task{
 		{"invalidate", "Overwrite this node's copy with that of a peer."},
 		{"invalidate-remote", "Overwrite a peer's copy with that of this node."},
 		{"accept-disk", "Declare that a disk which was refused is the right one."},
+		{"accept-peer", "Accept a peer that is refused as another machine."},
 		{"pause-sync", "Pause a resync."},
 		{"resume-sync", "Go on with a resync that was paused."},
 	}},

@@ -17,16 +17,17 @@ import (
 // configured, the role, and the identity of its block devices. It is stored as JSON, so the names of
 // its fields must not change.
 type Record struct {
-	BootID    string
-	Name      string
-	Becomes   string `json:",omitempty"` // The new name during a rename. It counts once the file has that name.
-	Opts      control.ResourceOpts
-	Primary   bool
-	Opened    bool  `json:",omitempty"` // The node is Primary through auto-promote.
-	Forced    bool  `json:",omitempty"` // The node is Secondary through secondary --force.
-	Staleness uint8 `json:",omitempty"` // The replication.Staleness of the users of a Secondary.
-	Suspend   bool  `json:",omitempty"` // suspend-io is in force.
-	Votes     bool  `json:",omitempty"` // The daemon keeps votes.
+	BootID     string
+	Name       string
+	Becomes    string `json:",omitempty"` // The new name during a rename. It counts once the file has that name.
+	Opts       control.ResourceOpts
+	Primary    bool
+	Opened     bool  `json:",omitempty"` // The node is Primary through auto-promote.
+	Forced     bool  `json:",omitempty"` // The node is Secondary through secondary --force.
+	Staleness  uint8 `json:",omitempty"` // The replication.Staleness of the users of a Secondary.
+	Suspend    bool  `json:",omitempty"` // suspend-io is in force.
+	Votes      bool  `json:",omitempty"` // The daemon keeps votes.
+	KnowsPeers bool  `json:",omitempty"` // The daemon keeps the keys of the peers.
 	// TellsUnset is always true. Without it release 0.5 would not trust the record's quorum and secrets.
 	TellsUnset bool `json:",omitempty"`
 	Volumes    []Volume

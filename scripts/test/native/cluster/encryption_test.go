@@ -115,11 +115,11 @@ func TestKeysAreRenewed(t *testing.T) {
 	}
 }
 
-// A secret that keeps nobody out does not keep a resource from coming up, and is critical.
+// A secret that keeps nobody out does not keep a resource from coming up, and health tells of it.
 func TestWeakSecrets(t *testing.T) {
 	c, a, b := two(t, native.Options{Net: `shared-secret "one";`})
-	if text := healthText(a); !strings.Contains(text, "CRITICAL") || !strings.Contains(text, "cram-hmac-alg is not set") {
-		t.Errorf("an unchecked secret:\n%s", text)
+	if text := healthText(a); !strings.Contains(text, "WARNING") || !strings.Contains(text, "easy to guess") {
+		t.Errorf("a short secret:\n%s", text)
 	}
 	b.Run("urbdadm", "down", r0)
 	replaceInConfig(b, `"one"`, `"two"`)
@@ -153,4 +153,7 @@ func TestUpgradeWithSecretsThatDiffer(t *testing.T) {
 	goByWayOfEach(t, gotool.Release04, r.InSync, r.Nodes...)
 	r.replaceAll(thisVersion, r.handOver)
 	awaitEncrypted(t, true, r.Nodes...)
+	if text := healthText(r.Nodes[0]); !strings.Contains(text, "CRITICAL") || !strings.Contains(text, "cram-hmac-alg is not set") {
+		t.Errorf("an unchecked secret:\n%s", text)
+	}
 }

@@ -86,11 +86,11 @@ func TestNoOptions_Upgrade(t *testing.T) {
 	t.Run("no adjust", func(t *testing.T) { upgradeWithoutAdjust(t, released) })
 }
 
-// Each node is upgraded and adjusted under load, and then goes back.
+// Each node is upgraded and adjusted under load, and then goes back. The nodes remember each other in between, and need no command for that.
 func rollingUpgradeWithoutOptions(t *testing.T, released string) {
 	for layout, o := range map[string]native.Options{"pair": {}, "cluster": {Nodes: hosts[:3], Diskless: hosts[2:3]}} {
 		t.Run(layout, func(t *testing.T) {
-			o.Program, o.DiskMB = released, diskMB
+			o.Program, o.DiskMB, o.LastingVotes = released, diskMB, true
 			r := &rolling{Cluster: native.New(t, o), t: t, checkSameRecord: func() {}}
 			r.promote(0)
 			r.startLoad(0)
@@ -101,8 +101,28 @@ func rollingUpgradeWithoutOptions(t *testing.T, released string) {
 			if layout == "cluster" {
 				promiseIs(t, r.Cluster, "urbd")
 			}
+			awaitRemembered(t, r.Cluster)
 			r.startLoad(0)
 			r.replaceAll(released, r.handOver)
+
+			t.Log("A node that is upgraded again accepts peers that have gone back. A crash into 0.5 needs the command.")
+			second := r.Nodes[1]
+			for _, n := range r.Nodes {
+				n.Program = thisVersion
+				r.handOver(n)
+				r.InSync()
+			}
+			awaitRemembered(t, r.Cluster)
+			second.Kill()
+			second.Program = released
+			second.Boot()
+			awaitHealthSays(t, r.Nodes[0], "urbdadm accept-peer r0:beta")
+			r.Each(func(n *native.Node) {
+				if n != second {
+					n.Run("urbdadm", "accept-peer", r0+":beta")
+				}
+			})
+			r.InSync()
 		})
 	}
 }

@@ -32,6 +32,7 @@ var refusals = []refusal{
 	{alpha, "del-path r0", "in use", nil},
 	{alpha, "del-minor r0", "urbdadm detach r0/0", nil},
 	{alpha, "forget-peer r0:beta", "exit code", nil},
+	{alpha, "accept-peer r0:nobody", "nobody", nil},
 	{alpha, "resume-sync r0", "exit code", nil},
 	{alpha, "create-md --force r0", "exit code", nil},
 	{alpha, "wipe-md --force r0", "exit code", nil},

@@ -66,6 +66,7 @@ var (
 		{"secondary r0", "urbdadm primary r0"},
 		{"resize r0", ""},
 		{"check-resize r0", ""},
+		{"accept-peer r0", ""},
 		{"pause-sync r0", "urbdadm resume-sync r0 || true"},
 		{"resume-sync r0", "urbdadm pause-sync r0 || true"},
 		{"invalidate r0", endResyncs + "urbdadm pause-sync r0:beta"},

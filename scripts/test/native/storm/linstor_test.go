@@ -74,7 +74,7 @@ func (m *member) configuration() string {
 resource "r0" {
 	options { %s }
 	net {
-		cram-hmac-alg sha1; shared-secret "storm"; verify-alg "crct10dif"; rr-conflict retry-connect;
+		cram-hmac-alg sha1; shared-secret "z4Ft4mSaRRUwuHTKuVJN"; verify-alg "crct10dif"; rr-conflict retry-connect;
 		%s connect-int 1; allow-two-primaries %s;
 	}
 `, m.cluster.setup.options(), timeouts, twoPrimaries)

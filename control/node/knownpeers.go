@@ -1,0 +1,154 @@
+package node
+
+import (
+	"context"
+	"crypto/ed25519"
+	"errors"
+	"sync"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/health/logbook"
+	"github.com/urbd/urbd/internal/health/machine"
+	"github.com/urbd/urbd/internal/jsonform"
+	"github.com/urbd/urbd/internal/ondisk/knownpeers"
+	"github.com/urbd/urbd/internal/release"
+	"github.com/urbd/urbd/internal/stored"
+	"github.com/urbd/urbd/replication/state"
+)
+
+// This file has a resource remember the keys of its peers, and forget them. Package knownpeers has the rules.
+
+func (n *Node) newOwnKey() *knownpeers.OwnKey {
+	var last string // Each attempt to connect meets the same error.
+	return &knownpeers.OwnKey{Roots: n.roots(), WhyVolatile: machine.WhyVolatile, OnError: func(err error) {
+		if err.Error() != last {
+			last = err.Error()
+			n.cfg.Log.Warn().EmbedObject(markOfKeyError(err)).Err(err).Msg("the key of this node cannot be read or stored")
+		}
+	}}
+}
+
+// markOfKeyError leaves a folder that cannot be written to the findings that health has of it.
+func markOfKeyError(err error) logbook.Mark {
+	if stored.IsRefused(err) {
+		return markOfDamage(err)
+	}
+	return logbook.Shown
+}
+
+func (r *resource) openKnownPeers() {
+	hasRunBefore := r.n.knownDisks != nil && len(r.n.knownDisks.Minors(r.name())) > 0
+	var err error
+	if r.knownPeers, err = knownpeers.Open(r.home, hasRunBefore); err != nil {
+		r.log.Warn().EmbedObject(markOfDamage(err)).Err(err).Msg("the keys of the peers are not known, so the next machines that connect are taken for them")
+	}
+}
+
+func (r *resource) storeKnownPeers() error {
+	err := r.knownPeers.Store()
+	if err != nil {
+		r.log.Warn().EmbedObject(logbook.Shown).Err(err).Msg("the keys of the peers cannot be stored")
+	}
+	return err
+}
+
+// storeKnownPeersSoon is storeKnownPeers for a caller that must not wait.
+func (r *resource) storeKnownPeersSoon() {
+	r.spawn(func() { _ = r.storeKnownPeers() }) // The error is logged, and the next connection tries again.
+}
+
+// peerMemory implements tcp.Memory.
+type peerMemory struct {
+	r      *resource
+	nodeID uint32
+	host   string
+}
+
+// Known implements tcp.Memory.
+func (m peerMemory) Known() ed25519.PublicKey { return m.r.knownPeers.Known(m.nodeID, m.host) }
+
+// Remember implements tcp.Memory.
+func (m peerMemory) Remember(key ed25519.PublicKey) bool {
+	defer m.r.storeKnownPeersSoon()
+	return m.r.knownPeers.Remember(m.nodeID, m.host, key)
+}
+
+// ForgetKey has a resource take the next machine that connects for a peer.
+func (n *Node) ForgetKey(ctx context.Context, p control.Peer) control.Result {
+	return n.change(ctx, p.Resource, func(r *resource) control.Result { return r.forgetKeys(1 << p.NodeID) })
+}
+
+// forgetKeys takes a bit for each node-id. It succeeds also if the folder cannot be written, because the peer can connect.
+func (r *resource) forgetKeys(nodeIDs uint32) control.Result {
+	res := control.OK()
+	if r.knownPeers.NodeIDs()&nodeIDs == 0 {
+		return res
+	}
+	r.knownPeers.Forget(nodeIDs)
+	r.log.Info().Uint32("node_id_bits", nodeIDs).Msg("keys of peers are forgotten: the next machine that connects as such a peer is accepted")
+	if err := r.storeKnownPeers(); err != nil {
+		res.Info = []string{"This holds only until the daemon ends: " + err.Error() + ". Make " + r.n.cfg.VarLib + " writable, with room to spare."}
+	}
+	return res
+}
+
+// A keyNote asks a peer to forget the sender's key, or says that this is done. It comes over a connection on which that key
+// has been proved.
+type keyNote struct {
+	IsAnswer bool `json:"is_answer,omitempty"`
+}
+
+// ExpectSuccessorWithoutKey is called before the daemon hands over to a release that has no keys. The peers would refuse that
+// daemon. And when this release comes back, it must not refuse peers that have gone back meanwhile.
+func (n *Node) ExpectSuccessorWithoutKey() {
+	var all sync.WaitGroup
+	for _, r := range n.resourceList() {
+		all.Go(func() {
+			r.forgetKeys(r.knownPeers.NodeIDs())
+			r.askToBeForgotten()
+		})
+	}
+	all.Wait()
+}
+
+func (r *resource) askToBeForgotten() {
+	var awaited uint32
+	conns := r.status().Conns
+	ctx, cancel := context.WithTimeout(r.life, 2*restPatience)
+	defer cancel()
+	for i := range conns {
+		c := &conns[i]
+		mayKnowUs := c.State == state.Connected && c.Release >= release.Level06 && r.witnessLink(uint32(c.Peer)) == nil
+		if mayKnowUs && r.sendNote(ctx, c.Peer, topicKey, keyNote{}) == nil {
+			awaited |= 1 << c.Peer
+		}
+	}
+	for awaited != 0 && ctx.Err() == nil {
+		select {
+		case peer := <-r.forgottenBy:
+			awaited &^= 1 << peer
+		case <-ctx.Done():
+		}
+	}
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		r.log.Warn().Msg("a peer has not said that it accepts this node without its key: if it refuses the node, run 'urbdadm health' there")
+	}
+}
+
+// onKeyNote runs on the engine's thread.
+func (r *resource) onKeyNote(from uint8, text []byte) {
+	var note keyNote
+	switch {
+	case jsonform.Unmarshal(text, &note) != nil:
+	case note.IsAnswer:
+		select {
+		case r.forgottenBy <- from:
+		default: // Nobody has asked so often.
+		}
+	default:
+		go r.spawn(func() { // spawn takes a lock.
+			r.forgetKeys(1 << from)
+			_ = r.sendNote(r.life, from, topicKey, keyNote{IsAnswer: true}) // The peer does not wait for long.
+		})
+	}
+}

@@ -1,0 +1,162 @@
+package knownpeers
+
+import (
+	"crypto/ed25519"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/urbd/urbd/internal/atomicfile"
+	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/stored"
+)
+
+var bookFile = stored.Kind{Next: "It is written anew, with the machines that connect next"}
+
+type entry struct {
+	NodeID uint32 `json:"node_id"`
+	Host   string `json:"host"`
+	Key    []byte `json:"key"`
+}
+
+type pages struct {
+	Peers         []entry `json:"peers"`
+	ExcusesSecret bool    `json:"excuses_secret,omitempty"`
+}
+
+// A Book has the keys that one resource remembers of its peers.
+type Book struct {
+	home *kept.Home
+
+	storing sync.Mutex // It is held while the file is written.
+
+	mu           sync.Mutex
+	pages        pages
+	hasForgotten bool // The file may have a key that the pages lack.
+	keepsFile    bool // The file could not be read and may yet be good, so only a key that is forgotten replaces it.
+}
+
+// Open reads the book of a resource. hasRunBefore says that the node has had the resource up. The book works also after an
+// error, and is empty then.
+func Open(home *kept.Home, hasRunBefore bool) (*Book, error) {
+	b := &Book{home: home}
+	if !home.Stores() {
+		return b, nil
+	}
+	err := home.Use(kept.Peers, func(path string) error { return bookFile.Read(path, &b.pages) })
+	if err == nil {
+		return b, nil
+	}
+	b.pages.ExcusesSecret, b.keepsFile = hasRunBefore, !isLost(err)
+	if errors.Is(err, fs.ErrNotExist) {
+		return b, nil
+	}
+	return b, err
+}
+
+// ExcusesSecret reports whether the resource has run under a release that let a peer in which cannot be asked for the
+// shared-secret. An upgrade must not part such nodes.
+func (b *Book) ExcusesSecret() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.pages.ExcusesSecret
+}
+
+// FollowOlderRelease is for a resource that is taken over from a daemon which kept no book. Its peers may have changed.
+func (b *Book) FollowOlderRelease() {
+	b.Forget(b.NodeIDs())
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.pages.ExcusesSecret = true
+}
+
+// NodeIDs returns a bit for the node-id of each peer whose key is known.
+func (b *Book) NodeIDs() (set uint32) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, e := range b.pages.Peers {
+		set |= 1 << e.NodeID
+	}
+	return set
+}
+
+// Known returns the key of a peer, or nil.
+func (b *Book) Known(nodeID uint32, host string) ed25519.PublicKey {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.find(nodeID, host)
+}
+
+func (b *Book) find(nodeID uint32, host string) ed25519.PublicKey {
+	for _, e := range b.pages.Peers {
+		if e.NodeID == nodeID && e.Host == host {
+			return e.Key
+		}
+	}
+	return nil
+}
+
+// Remember notes the key of a peer in memory. It returns false if another one is known.
+func (b *Book) Remember(nodeID uint32, host string, key ed25519.PublicKey) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if known := b.find(nodeID, host); known != nil {
+		return known.Equal(key)
+	}
+	b.pages.Peers = append(without(b.pages.Peers, 1<<nodeID), entry{nodeID, host, key})
+	return true
+}
+
+// Forget removes keys from memory. nodeIDs has a bit for each peer.
+func (b *Book) Forget(nodeIDs uint32) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	left := without(b.pages.Peers, nodeIDs)
+	b.hasForgotten = b.hasForgotten || len(left) < len(b.pages.Peers)
+	b.pages.Peers = left
+}
+
+func without(all []entry, nodeIDs uint32) []entry {
+	return slices.DeleteFunc(slices.Clone(all), func(e entry) bool { return nodeIDs&(1<<e.NodeID) != 0 })
+}
+
+// Store brings the file up to date. If that takes long, Store fails, and the write goes on.
+func (b *Book) Store() error {
+	if !b.home.Stores() {
+		return nil
+	}
+	done := make(chan error, 1)
+	go func() {
+		b.storing.Lock()
+		defer b.storing.Unlock()
+		done <- b.home.Use(kept.Peers, b.write)
+	}()
+	select {
+	case err := <-done:
+		return err
+	case <-time.After(patience):
+		return fmt.Errorf("%s has not been written within %v", b.home.Path(kept.Peers), patience)
+	}
+}
+
+func (b *Book) write(path string) error {
+	b.mu.Lock()
+	now, hasForgotten, keepsFile := b.pages, b.hasForgotten, b.keepsFile
+	b.hasForgotten = false
+	b.mu.Unlock()
+	text, err := bookFile.Encode(now)
+	if err != nil || keepsFile && !hasForgotten || bookFile.Has(path, text) {
+		return err
+	}
+	err = bookFile.WriteBytes(path, text)
+	// A full disk still lets a file go. With the old key in it, the node would refuse its peer after a reboot.
+	if err != nil && hasForgotten && atomicfile.Remove(path) != nil {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.hasForgotten = true
+	}
+	return err
+}

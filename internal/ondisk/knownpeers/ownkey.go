@@ -1,0 +1,134 @@
+package knownpeers
+
+import (
+	"context"
+	"crypto/ed25519"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/stored"
+)
+
+// patience is how long anybody waits for a file, because a file system may hang.
+const patience = 2 * time.Second
+
+var (
+	keyFile = stored.Kind{IsPrivate: true, Next: "It is written anew. If the peers then refuse this node, 'urbdadm health' there says what to do"}
+	keyCopy = stored.Kind{IsPrivate: true, IsVolatile: true}
+)
+
+type storedKey struct {
+	Seed []byte `json:"seed"`
+}
+
+// OwnKey is the key of this node. It has a copy in the run directory, so that a folder which is lost while the machine
+// runs costs the next daemon nothing.
+type OwnKey struct {
+	Roots       kept.Roots
+	WhyVolatile func(folder string) string // It returns "" for a folder that outlasts a reboot.
+	OnError     func(error)
+
+	mu      sync.Mutex
+	key     ed25519.PrivateKey
+	looking context.Context // It is nil unless the files are being looked at, and ends when nobody is to wait for that.
+}
+
+// Get returns the key, and makes or restores its file if that is missing. It returns nil if no key can be kept.
+func (k *OwnKey) Get(ctx context.Context) ed25519.PrivateKey {
+	if k.Roots[kept.VarLib] == "" {
+		return nil
+	}
+	k.mu.Lock()
+	if k.looking == nil {
+		var end context.CancelFunc
+		k.looking, end = context.WithTimeout(context.Background(), patience)
+		go k.look(k.key, end)
+	}
+	looking := k.looking
+	k.mu.Unlock()
+	select {
+	case <-looking.Done():
+	case <-ctx.Done():
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.key
+}
+
+func (k *OwnKey) look(had ed25519.PrivateKey, end context.CancelFunc) {
+	defer end()
+	path, copyPath := kept.NodeKey.Path(k.Roots[kept.VarLib]), kept.NodeKeyCopy.Path(k.Roots[kept.Run])
+	key, err := readKey(keyFile, path)
+	copied, _ := readKey(keyCopy, copyPath) // A copy that cannot be used is written again.
+	if err != nil {
+		if key = had; key == nil {
+			key = copied
+		}
+		k.set(key) // The write may hang.
+		key = k.replace(path, key, err)
+	}
+	if key != nil && !key.Equal(copied) {
+		k.report(keyCopy.Write(copyPath, storedKey{key.Seed()}))
+	}
+	k.set(key)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.looking = nil
+}
+
+func (k *OwnKey) set(key ed25519.PrivateKey) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.key = key
+}
+
+// replace writes the file, which could not be read, and returns the key that counts. had may be nil.
+func (k *OwnKey) replace(path string, had ed25519.PrivateKey, unread error) ed25519.PrivateKey {
+	if !errors.Is(unread, fs.ErrNotExist) {
+		k.report(unread)
+	}
+	if !isLost(unread) || k.WhyVolatile(filepath.Dir(path)) != "" {
+		return had
+	}
+	key := had
+	if key == nil {
+		seed := make([]byte, ed25519.SeedSize)
+		_, _ = rand.Read(seed) // It never fails.
+		key = ed25519.NewKeyFromSeed(seed)
+	}
+	if err := keyFile.Write(path, storedKey{key.Seed()}); err != nil {
+		k.report(err)
+		return had
+	}
+	return key
+}
+
+func (k *OwnKey) report(err error) {
+	if err != nil {
+		k.OnError(err)
+	}
+}
+
+// isLost reports whether a file that could not be read may be overwritten. After other errors it may yet come back.
+func isLost(unread error) bool {
+	refusal, isRefused := errors.AsType[*stored.Error](unread)
+	_, isOfDisk := errors.AsType[*fs.PathError](unread)
+	return errors.Is(unread, fs.ErrNotExist) || isRefused && !refusal.IsOfLaterRelease && !isOfDisk
+}
+
+func readKey(kind stored.Kind, path string) (ed25519.PrivateKey, error) {
+	var file storedKey
+	if err := kind.Read(path, &file); err != nil {
+		return nil, err
+	}
+	if len(file.Seed) != ed25519.SeedSize {
+		return nil, kind.Refuse(path, fmt.Errorf("its key has %d bytes", len(file.Seed)))
+	}
+	return ed25519.NewKeyFromSeed(file.Seed), nil
+}
