@@ -27,6 +27,7 @@ type storedSums struct {
 	scratch    []byte
 	tickAt     int64
 	mayFail    []unit.Bit
+	refusedAt  map[unit.Bit]int64
 	attachedAt int64
 	stored     []byte // The pages at the attach, if a crash has left the region open.
 	doubts
@@ -98,7 +99,7 @@ func (v *Volume) startSums() {
 		d.setSeal(plan.Seal)
 	}
 	v.judgeAttach(plan.IsNew)
-	v.sums = &storedSums{v: v, area: plan.Area, scratch: make([]byte, 33*unit.BlockSize)}
+	v.sums = &storedSums{v: v, area: plan.Area, scratch: make([]byte, 33*unit.BlockSize), refusedAt: map[unit.Bit]int64{}}
 	if v.sums.attachedAt = w.now; !plan.IsNew && plan.IsOpen(0) {
 		v.sums.stored = bytes.Clone(d.now.sums[unit.BlockSize:])
 	}

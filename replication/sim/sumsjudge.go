@@ -153,11 +153,10 @@ func (s *storedSums) Mismatch(off uint64) {
 	switch {
 	case v.disk.ledger.refusals[block] == mayBeTainted:
 		v.n.w.Cover["checksums: rot outlasts a write of a part of its block"]++
-		v.disk.healLater(block)
-		s.acceptLater(block)
+		s.endRotLater(block)
 	case slices.Contains(s.mayFail, block):
 		v.n.w.Cover["checksums: a rotten block is refused"]++
-		v.disk.healLater(block)
+		s.endRotLater(block)
 	case v.n.w.now > v.disk.reportsLossAt:
 		v.n.w.failf("node %d: block %d of volume %d fails its checksum, and has not rotted", v.n.ID, block, v.num)
 	}

@@ -19,6 +19,17 @@ import (
 // has rotted, and the repairs of a life rely on that copy.
 const rotLasts = 15 * Second
 
+// endRotLater follows a mismatch. Many reads may meet one block, so it sets the timers at most once a second.
+func (s *storedSums) endRotLater(block unit.Bit) {
+	now := s.v.n.w.now
+	if at, isSet := s.refusedAt[block]; isSet && now-at < Second {
+		return
+	}
+	s.refusedAt[block] = now
+	s.v.disk.healLater(block)
+	s.acceptLater(block)
+}
+
 func (d *Disk) healLater(block unit.Bit) {
 	was := maps.Clone(d.rotten)
 	d.w.after(rotLasts, func() {

@@ -96,7 +96,7 @@ func (l *life) land(f *flight) {
 	case checksum.Read:
 		l.landRead(f)
 	case checksum.FindHole:
-		if slices.ContainsFunc(l.usedIn(&f.Request), func(n uint64) bool { return !l.disk.block(n).isZero(true) }) {
+		if l.hasData(&f.Request) {
 			f.errno = errNoHole
 		}
 	case checksum.Flush:
@@ -110,6 +110,18 @@ func (l *life) land(f *flight) {
 		l.landChange(f)
 	}
 	l.tracef("  land %s: errno %d", l.describe(f), f.errno)
+}
+
+// hasData reports whether a range has a block that is not zero. Behind the volume lie the meta data of a smaller disk.
+func (l *life) hasData(r *checksum.Request) bool {
+	isData := func(n uint64) bool { b := l.disk.blocks[n]; return b != nil && !b.isZero(true) }
+	first, end := touched(r)
+	for n := max(first, l.end); n < end; n++ {
+		if isData(n) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(l.usedIn(r), isData)
 }
 
 func (l *life) landRead(f *flight) {

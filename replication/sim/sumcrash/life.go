@@ -274,6 +274,7 @@ func (l *life) settleAll() {
 
 // surveyOpenRegions has the Guard read the regions that a crash or an error keeps open until then.
 func (l *life) surveyOpenRegions() {
+	l.drain() // The label may be about to change.
 	for first, isOpen := uint64(0), l.label(); first*blockBytes < l.plan.Start; first += regionBlocks {
 		if isOpen(first) {
 			l.ask(checksum.Request{Kind: checksum.Survey, Off: first * blockBytes})

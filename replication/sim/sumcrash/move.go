@@ -34,6 +34,7 @@ func (l *life) move() {
 	l.growBy(l.drawGrowth() + 16)
 	to := l.planFor(l.meta.Capacity)
 	l.movingTo = &to
+	l.doubtLeftovers(to)
 	l.settling++
 	l.guard.Move(to, func(errno int32) {
 		l.tracef("end of the move: errno %d", errno)
@@ -45,6 +46,19 @@ func (l *life) move() {
 			l.storeSeal(md.Seal(to.Seal))
 		}
 	})
+}
+
+// doubtLeftovers lets a region without an index become hints, if older bytes lie where its index belongs in another area.
+func (l *life) doubtLeftovers(to checksum.Plan) {
+	isEmpty := func(start, region uint64) bool {
+		b := l.disk.blocks[start/blockBytes+region*indexSpacing]
+		return b == nil || b.isZero(true)
+	}
+	for _, n := range l.used {
+		if region := n / regionBlocks; isEmpty(l.plan.Start, region) && !isEmpty(to.Start, region) {
+			l.mayBeHinted[n/pageBlocks] = true
+		}
+	}
 }
 
 // moveStored has a disk without a Guard grow, or shrink to its first size.

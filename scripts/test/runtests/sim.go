@@ -22,8 +22,8 @@ const (
 	sickDigest     = "b708b5f8d2e126e9"
 	rotDigest      = "bf2ec6309bfb0f60"
 	kernelsDigest  = "6453231b45dc1551"
-	sumsDigest     = "375a2ed786fc885d"
-	pairSumsDigest = "2a4ff260778fdbf0"
+	sumsDigest     = "1f33e9156861a4b8"
+	pairSumsDigest = "d89de0b477c39844"
 	defaultsDigest = "f5230ece444f039b"
 )
 
