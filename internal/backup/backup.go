@@ -6,6 +6,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -48,6 +49,11 @@ type Options struct {
 	AnyDate bool  // The folder takes the state though its newest has a later date.
 	// Origin names the state from which the resource has started anew. The folder takes the next state if that is its newest.
 	Origin string
+
+	// Snapshot, unless it is empty, is the name under which the state stays. Such a state is of the instant at which the backup
+	// begins to read, however much it has to read.
+	Snapshot string
+	IsUrgent bool // Somebody waits for the state, so no earlier states are read back.
 
 	// No folder is begun where an earlier backup has had one, unless Anew is true.
 	FolderID string // If it is not empty, it is the ID that the folder had.
@@ -166,6 +172,12 @@ func (o *Options) run(ctx context.Context, w writer, known string, r *Result) er
 	if newest := status.Newest; newest != nil && IsNameOf(o.Resource, newest.Resource) {
 		r.Newest, r.Name = newest.Time, newest.Name()
 	}
+	if o.Snapshot != "" { // No other sender takes the name while we have the folder.
+		l, err := o.Place.List(ctx, o.Stderr)
+		if err = cmp.Or(err, folder.CheckSnapshotName(o.Snapshot), l.CheckNewSnapshot(o.Snapshot)); err != nil {
+			return err
+		}
+	}
 	if err := w.Verify(ctx, o.progressOf(Checking)); err != nil {
 		return err
 	}
@@ -183,6 +195,11 @@ func (o *Options) run(ctx context.Context, w writer, known string, r *Result) er
 		return fmt.Errorf("the state %s is stored, but could not be read back, or earlier ones could not be removed: %w", r.Name, err)
 	case left.Damage != "":
 		return metDamage{fmt.Errorf("%w: %s: %s. Check the disk of the folder", ErrDamaged, r.Name, left.Damage)}
+	}
+	if o.Snapshot != "" { // The state is whole, and is still the newest.
+		if _, err := o.Place.Hold(ctx, r.Name, folder.SnapshotHolder(o.Snapshot), o.Stderr); err != nil {
+			return fmt.Errorf("the state %s is stored, but has not got its name: %w", r.Name, err)
+		}
 	}
 	r.Kept, r.Damaged = left.Kept, left.Damaged
 	r.Healed = status.Newest != nil && (status.Newest.Damage != "" || slices.Contains(left.Damaged, status.Newest.Name()))

@@ -116,7 +116,7 @@ func lifeOfAFolder(t *testing.T, r *rapid.T, p Place) {
 }
 
 func TestOnlyDifferencesAreSent(t *testing.T) {
-	n, p := newNode(64*mib), Place{farHost, t.TempDir()}
+	n, p := newNode(64*mib), Place{Host: farHost, Path: t.TempDir()}
 	n.write(0, 0, 2048)
 	n.zero(0, 4096, 256)
 	if r := n.backUp(t, p); r.Read != 9*mib || r.Changed != 8*mib || !r.HasReadAll {
@@ -233,7 +233,7 @@ func TestChangedFolderIsRefused(t *testing.T) {
 		"lost hashes":         func(p Place, _ string) { must(t, os.Truncate(p.Path+"/layers/1-0.hashes", 0)) },
 		"a lost layer":        func(p Place, _ string) { must(t, os.Remove(p.Path+"/layers/1-0.qcow2")) },
 	} {
-		n, p := newNode(mib), Place{farHost, t.TempDir()}
+		n, p := newNode(mib), Place{Host: farHost, Path: t.TempDir()}
 		n.write(0, 0, 9)
 		n.backUp(t, p)
 		n.write(0, 1, 1)
@@ -327,7 +327,7 @@ func TestStateInUseStays(t *testing.T) {
 
 // Nothing waits for a round trip for each batch. The wire here holds all data until the sender has paused.
 func TestFewRoundTrips(t *testing.T) {
-	n, p := newNode(64*mib), Place{farHost, t.TempDir()}
+	n, p := newNode(64*mib), Place{Host: farHost, Path: t.TempDir()}
 	n.write(0, 0, 1)
 	n.zero(0, 1, 64*256-1)
 	n.backUp(t, p)
@@ -357,7 +357,7 @@ func TestFewRoundTrips(t *testing.T) {
 }
 
 func TestLargeVolumeTakesLittleMemory(t *testing.T) {
-	n, p := newNode(15<<40), Place{farHost, t.TempDir()}
+	n, p := newNode(15<<40), Place{Host: farHost, Path: t.TempDir()}
 	var peak uint64
 	calls := 0
 	measure := func(o *Options) {
@@ -388,18 +388,18 @@ func TestLargeVolumeTakesLittleMemory(t *testing.T) {
 
 func TestParsePlace(t *testing.T) {
 	for text, want := range map[string]Place{
-		"/srv/a:b":                       {"", "/srv/a:b"},
-		"./a:b":                          {"", "./a:b"},
-		"vault:a b; $(c):d":              {"vault", "a b; $(c):d"},
-		"me@vault.example:/a":            {"me@vault.example", "/a"},
-		"me@[2001:db8::1]:/a":            {"me@2001:db8::1", "/a"},
+		"/srv/a:b":                       {Path: "/srv/a:b"},
+		"./a:b":                          {Path: "./a:b"},
+		"vault:a b; $(c):d":              {Host: "vault", Path: "a b; $(c):d"},
+		"me@vault.example:/a":            {Host: "me@vault.example", Path: "/a"},
+		"me@[2001:db8::1]:/a":            {Host: "me@2001:db8::1", Path: "/a"},
 		"-oProxyCommand=x:/a":            {},
 		"vault;x:/a":                     {},
 		"vault:":                         {},
 		":/a":                            {},
 		"":                               {},
 		strings.Repeat("a", 5000):        {},
-		strings.Repeat("é", 255) + ":/a": {strings.Repeat("é", 255), "/a"},
+		strings.Repeat("é", 255) + ":/a": {Host: strings.Repeat("é", 255), Path: "/a"},
 		strings.Repeat("a", 256) + ":/a": {},
 	} {
 		got, err := ParsePlace(text)

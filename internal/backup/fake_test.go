@@ -253,7 +253,7 @@ func init() {
 // nearAndFar runs a test with a new folder on this machine, and with one behind a link.
 func nearAndFar(t *testing.T, test func(*testing.T, Place)) {
 	t.Run("near", func(t *testing.T) { test(t, Place{Path: t.TempDir() + "/r0"}) })
-	t.Run("far", func(t *testing.T) { test(t, Place{farHost, t.TempDir() + "/r0"}) })
+	t.Run("far", func(t *testing.T) { test(t, Place{Host: farHost, Path: t.TempDir() + "/r0"}) })
 }
 
 // failer is what testing.T and rapid.T have in common.

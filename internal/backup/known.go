@@ -15,7 +15,7 @@ import (
 
 // known returns the note of the folder, with an ID.
 func (o *Options) known(id string) kept.FolderNote {
-	place := Place{o.Place.Host, filepath.Clean(o.Place.Path)}
+	place := Place{Host: o.Place.Host, Path: filepath.Clean(o.Place.Path)}
 	if whole, err := filepath.Abs(place.Path); err == nil && place.Host == "" {
 		place.Path = whole
 	}

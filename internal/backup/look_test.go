@@ -14,7 +14,7 @@ func TestLook(t *testing.T) {
 				t.Fatalf("%+v, %v; want %d states, and busy %v", l, err, states, isBusy)
 			}
 		}
-		if _, err := (Place{p.Host, filepath.Join(p.Path, "a/b")}).Look(t.Context(), nil); err == nil {
+		if _, err := (Place{Host: p.Host, Path: filepath.Join(p.Path, "a/b")}).Look(t.Context(), nil); err == nil {
 			t.Error("a folder without a parent passes for a new one")
 		}
 		expect(0, false)

@@ -15,7 +15,8 @@ import (
 // While a view is frozen, each first write to a block that is still to be read waits for a read of the disk. That would halve
 // the applications' rate for as long as it takes to read a whole volume. Such a backup therefore makes two passes. The first
 // reads from a thawed view, which only notes the changes. The second reads those changes from a frozen one, and the state is
-// of that view's instant: any other block has not been written since before the first pass.
+// of that view's instant: any other block has not been written since before the first pass. A snapshot makes one frozen
+// pass in any case, because it is to have the data from when it was asked for.
 
 // send gives the folder all blocks of a state. It has a view open no longer than it reads from it.
 func (o *Options) send(ctx context.Context, w writer, status folder.Status, r *Result) error {
@@ -24,7 +25,7 @@ func (o *Options) send(ctx context.Context, w writer, status folder.Status, r *R
 		return fmt.Errorf("%w: %w", ErrNotFit, err)
 	}
 	lacksChanges := func(v view.Volume) bool { _, isKnown := v.Changes(); return !isKnown }
-	hasSecondPass := slices.ContainsFunc(first.Volumes(), lacksChanges)
+	hasSecondPass := o.Snapshot == "" && slices.ContainsFunc(first.Volumes(), lacksChanges)
 	if hasSecondPass {
 		first.Thaw()
 	}
@@ -63,7 +64,7 @@ func (o *Options) pass(ctx context.Context, w writer, v view.Source, step Step, 
 	if !info.HasQuorum {
 		return fmt.Errorf("%w: it has no quorum, so its data may be old. Run the backup on a node that has quorum", ErrNotFit)
 	}
-	q := folder.Request{Keep: o.Keep, Force: o.Force, AnyDate: o.AnyDate, Origin: o.Origin, Attachments: o.Attachments, IsSecondPass: step == CatchingUp,
+	q := folder.Request{Keep: o.Keep, Force: o.Force, AnyDate: o.AnyDate, IsUrgent: o.IsUrgent, Origin: o.Origin, Attachments: o.Attachments, IsSecondPass: step == CatchingUp,
 		Resource: o.Resource, Node: o.Node, Time: info.Time.UTC(), Mark: info.Mark, FormerNames: kept.FormerNames(folders.VarLib, o.Resource)}
 	s := &sender{w: w, from: v, progress: o.progressOf(step), result: r}
 	for _, volume := range v.Volumes() {

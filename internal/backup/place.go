@@ -19,7 +19,12 @@ import (
 type Place struct {
 	Host string // It is as ssh takes it, with or without a user. It is empty for this machine.
 	Path string
+
+	isHere bool // Host is this machine, which needs no ssh.
 }
+
+// isFar reports whether ssh leads to the folder.
+func (p Place) isFar() bool { return p.Host != "" && !p.isHere }
 
 var (
 	bracketed = pattern.Lazy(`(?s)^([^/:@\[]+@)?\[([^/\]]*)\]:(.*)$`)
@@ -37,7 +42,7 @@ func ParsePlace(text string) (Place, error) {
 		host, path = m[1]+m[2], m[3]
 	}
 	if isFar && !strings.Contains(host, "/") {
-		if p = (Place{host, path}); !hostName().MatchString(host) || utf8.RuneCountInString(host) > maxHostName {
+		if p = (Place{Host: host, Path: path}); !hostName().MatchString(host) || utf8.RuneCountInString(host) > maxHostName {
 			return Place{}, fmt.Errorf("%.64q is no name of a host. Write ./ before a folder on this machine whose name has a colon", host)
 		}
 		p.Path = strings.TrimPrefix(p.Path, "~/") // A relative path begins in the home folder anyway.
@@ -82,14 +87,24 @@ type writer interface {
 	Close() error
 }
 
-// Reader is a folder.Reader here or on another machine.
+// A Reader reads one state.
 type Reader interface {
+	stateReader
+
+	// Differences calls found for runs that cover all blocks in which a volume differs from present. Unless base is empty, present
+	// is known to have the data of the state with that name, which spares most reads. The error is errors.ErrUnsupported if the
+	// place cannot compare.
+	Differences(ctx context.Context, volume int, present io.ReaderAt, base string, found func(block.Run), progress folder.Progress) error
+}
+
+// stateReader has those methods of folder.Reader that every kind of place has.
+type stateReader interface {
 	State() folder.State
 	Attachments() (map[string][]byte, error)
 	Check(context.Context, folder.Progress) error
 	Read(ctx context.Context, volume int, take func(*block.Batch) error) error
 	Extent(ctx context.Context, volume int, run block.Run) (block.Run, error)
-	ReadRange(ctx context.Context, volume int, run block.Run, take func(*block.Batch) error) error
+	ReadRuns(ctx context.Context, volume int, runs []block.Run, take func(*block.Batch) error) error
 	Close() error
 }
 
@@ -126,7 +141,7 @@ func (p Place) connect(ctx context.Context, stderr io.Writer, first func(*link.C
 
 // openWriter is folder.OpenWriter.
 func (p Place) openWriter(ctx context.Context, known string, stderr io.Writer) (writer, error) {
-	if p.Host != "" {
+	if p.isFar() {
 		return p.connect(ctx, stderr, func(c *link.Client) error { return c.OpenWriter(p.Path, known) })
 	}
 	w, dir, err := folder.OpenWriter("", p.Path, known)
@@ -135,9 +150,9 @@ func (p Place) openWriter(ctx context.Context, known string, stderr io.Writer) (
 
 // Open opens the state that has a name or a number, or with "" the newest one. ssh writes its messages to stderr.
 func (p Place) Open(ctx context.Context, state string, stderr io.Writer) (Reader, error) {
-	if p.Host != "" {
+	if p.isFar() {
 		c, err := p.connect(ctx, stderr, func(c *link.Client) error { return c.NewReader(p.Path, state) })
-		return c, p.explain(err)
+		return comparingReader{c}, p.explain(err)
 	}
 	dir, err := confined.OpenDir("", p.Path, false)
 	if err != nil {
@@ -148,7 +163,7 @@ func (p Place) Open(ctx context.Context, state string, stderr io.Writer) (Reader
 		dir.Close()
 		return nil, p.explain(err)
 	}
-	return localReader{r, dir}, nil
+	return comparingReader{localReader{r, dir}}, nil
 }
 
 // Do carries out an order. progress may be nil.
@@ -156,7 +171,7 @@ func (p Place) Do(ctx context.Context, o folder.Order, progress folder.Progress,
 	if progress == nil {
 		progress = func(_, _ int64) {}
 	}
-	if p.Host == "" {
+	if !p.isFar() {
 		out, err = folder.Do(ctx, "", p.Path, o, progress)
 		return out, p.explain(err)
 	}

@@ -49,6 +49,7 @@ var (
 	SplitBrain   = add(Row{Root: VarLib, Pattern: "split-brain/NAME-VOLUME-DATE.blocks", AtRename: Follows, AtEnd: Spared})
 	Copies       = add(Row{Root: VarLib, Pattern: "copies/NAME", AtRename: Follows, AtEnd: Removed})
 	BackupFolder = add(Row{Root: VarLib, Pattern: "backup-folders/KEY.json", AtRename: Follows, AtEnd: Removed}) // See FolderNote.
+	Place        = add(Row{Root: VarLib, Pattern: "places/NAME.json", AtRename: Follows, AtEnd: Removed})
 	History      = add(Row{Root: VarLib, Pattern: "service-history/NAME.json", AtRename: Follows, AtEnd: Removed})
 	Names        = add(Row{Root: VarLib, Pattern: "names/NAME.json", AtRename: Follows, AtEnd: Removed})
 	Peers        = add(Row{Root: VarLib, Pattern: "peers/NAME.json", AtRename: Follows, AtEnd: Removed})

@@ -24,8 +24,8 @@ type leftovers struct {
 func (a *agent) leftovers() *leftovers {
 	name, roots := a.job.Resource, kept.Usual()
 	l := &leftovers{Backups: roots.BackupFolders(name)}
-	if b := farcopy.Look(name); b != nil && b.Folder != "" && !slices.Contains(l.Backups, b.Folder) {
-		l.Backups = append(l.Backups, b.Folder)
+	if h, _, _ := farcopy.HomeOf(name); h != nil && h.Place != "" && !slices.Contains(l.Backups, h.Place) { // health tells of a damaged file.
+		l.Backups = append(l.Backups, h.Place)
 	}
 	for _, f := range roots.SavedBlocks(name) {
 		l.Blocks = append(l.Blocks, f.Path)

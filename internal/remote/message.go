@@ -19,6 +19,7 @@ const (
 	Service   Feature = "service"   // service and move
 	Schedule  Feature = "schedule"  // backup --every
 	Notify    Feature = "notify"
+	Undo      Feature = "undo" // snapshot and rollback
 )
 
 // head is what the messages of all features have.

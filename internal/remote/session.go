@@ -36,8 +36,8 @@ type Session struct {
 	out     *bufio.Reader
 }
 
-// isThisMachine reports whether host is the name that uname gives, with or without its domain.
-func isThisMachine(host string) bool {
+// IsThisMachine reports whether host is the name that uname gives, with or without its domain.
+func IsThisMachine(host string) bool {
 	own, err := os.Hostname()
 	short, _, _ := strings.Cut(own, ".")
 	return err == nil && (host == own || host == short)
@@ -47,7 +47,7 @@ func isThisMachine(host string) bool {
 func Open(host string, feature Feature, stderr io.Writer) (s *Session, err error) {
 	verb := cmp.Or(verbOf05[feature], Verb)
 	name := host[strings.LastIndexByte(host, '@')+1:]
-	s = &Session{Host: host, feature: feature, IsLocal: isThisMachine(name) && os.Geteuid() == 0 && !HasRelay()}
+	s = &Session{Host: host, feature: feature, IsLocal: IsThisMachine(name) && os.Geteuid() == 0 && !HasRelay()}
 	if s.IsLocal {
 		self, err := os.Executable()
 		if err != nil {

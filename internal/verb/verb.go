@@ -4,7 +4,11 @@
 // prints help and manual pages from the description, and then runs the verb with a Call.
 package verb
 
-import "github.com/urbd/urbd/internal/cli/getopt"
+import (
+	"slices"
+
+	"github.com/urbd/urbd/internal/cli/getopt"
+)
 
 // Verb is one word after urbdadm.
 type Verb struct {
@@ -27,6 +31,16 @@ type Option struct {
 	Name string
 	Arg  getopt.Arg
 	Help string
+	Task string // It heads the option in the help of a verb that does several things.
+}
+
+// Task returns options under a heading.
+func Task(heading string, options []Option) []Option {
+	options = slices.Clone(options)
+	for i := range options {
+		options[i].Task = heading
+	}
+	return options
 }
 
 // JudgedResources is the Usage of a verb that judges some resources, or all. urbdadm refuses arguments that such a

@@ -20,7 +20,7 @@ import (
 var refusing = []string{"control/config", "cmd/urbdsetup", "cmd/urbdmeta",
 	"cmd/urbdadm/internal/adm", "internal/health/allnodes", "internal/provision", "internal/provision/reshape", "internal/splitbrain",
 	"internal/verb", "internal/backup/verbs", "internal/health/verbs", "internal/provision/verbs", "internal/scrub/verbs", "internal/service/verbs", "internal/view/verbs",
-	"internal/notify", "internal/notify/notifyfile", "internal/notify/verbs", "internal/remote", "internal/backup/repeater", "internal/service", "internal/service/servicefile"}
+	"internal/notify", "internal/notify/notifyfile", "internal/notify/verbs", "internal/remote", "internal/backup/repeater", "internal/backup/undo", "internal/service", "internal/service/servicefile"}
 
 // advisedElsewhere lists the messages that need no next step of their own, each by a part of its
 // text, and says why. "^" and "$" stand for the beginning and the end of a message.

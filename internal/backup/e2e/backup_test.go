@@ -116,6 +116,7 @@ func TestBackup_Refusals(t *testing.T) {
 	beta.Run("qemu-io", "-c", "write 0 4k", folder+"/layers/1-0.qcow2")
 	adm(t, alpha, "", "backup r0 "+folder, 2, "does not fit its hash")
 	adm(t, alpha, "", "backup --check "+folder, 2, "does not fit its hash")
+	write(t, c, 0, 0, noise(2, block)) // So the restore needs the damaged block.
 	adm(t, alpha, "", "restore "+folder+" r0 --yes", 2, "Nothing was changed")
 	adm(t, alpha, "", "backup r0 "+folder, 0, "whole again")
 	adm(t, alpha, "", "backup --check "+folder, 0)

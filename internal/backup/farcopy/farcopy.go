@@ -2,6 +2,7 @@
 //
 //	/etc/urbd.d/NAME.backup.json   Schedule: where the backup goes, and how often. All nodes have it.
 //	/run/urbd/backup/NAME.json     Status: what this node knows of the folder, for health and the metrics.
+//	/var/lib/urbd/places/NAME.json Home: where the snapshots go if no backup is repeated.
 package farcopy
 
 import (

@@ -13,16 +13,37 @@ import (
 
 var rangeBuffers = sync.Pool{New: func() any { return new([block.PerBatch * block.Size]byte) }}
 
-// ReadRange is Read for the blocks of a run. The first call for a volume holds all its stored hashes against the state's sum,
-// which reads a 128th of the volume's size. So a block that a layer has lost does not pass for zeroes or for older data.
-func (r *Reader) ReadRange(ctx context.Context, volume int, run block.Run, take func(*block.Batch) error) error {
+// MaxRuns bounds the runs of one ReadRuns.
+const MaxRuns = 2048
+
+// ReadRuns is Read for the blocks of some runs, which ascend and do not touch. If take is nil, the blocks are only checked.
+//
+// The first call for a volume holds all its stored hashes against the state's sum, which reads a 128th of the volume's size. So a
+// block that a layer has lost does not pass for zeroes or for older data.
+func (r *Reader) ReadRuns(ctx context.Context, volume int, runs []block.Run, take func(*block.Batch) error) error {
+	if len(runs) == 0 || len(runs) > MaxRuns {
+		return fmt.Errorf("%d runs of blocks cannot be read at once", len(runs))
+	}
+	for i, run := range runs {
+		if run.Count <= 0 || run.Count > block.MaxVolume/block.Size || i > 0 && (run.First < runs[i-1].End() || run.First > block.MaxVolume/block.Size) {
+			return errors.New("the runs of blocks are out of order")
+		}
+	}
 	buffer := rangeBuffers.Get().(*[block.PerBatch * block.Size]byte)
 	defer rangeBuffers.Put(buffer)
-	g := &gatherer{data: buffer[:], take: take, next: run.First}
-	return r.withChain(ctx, volume, run, func(layers chain) error {
+	g := &gatherer{data: buffer[:], take: func(b *block.Batch) error {
+		if take == nil {
+			return ctx.Err()
+		}
+		return errors.Join(take(b), ctx.Err())
+	}}
+	all := block.Run{First: runs[0].First, Count: runs[len(runs)-1].End() - runs[0].First}
+	return r.withChain(ctx, volume, all, func(layers chain) error {
 		g.batch = block.Batch{}
-		if err := layers.walk(g.next, run.End(), g.add); err != nil {
-			return err
+		for _, run := range runs {
+			if err := layers.walk(max(g.next, run.First), run.End(), g.add); err != nil {
+				return err
+			}
 		}
 		return g.flush()
 	})
@@ -61,6 +82,8 @@ func (r *Reader) withChain(ctx context.Context, volume int, run block.Run, do fu
 	if v == nil || run.First < 0 || run.Count <= 0 || run.Count > block.Count(v.Size)-run.First {
 		return fmt.Errorf("the state %s has no such blocks of volume %d", r.state.Name(), volume)
 	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	try := func() error {
 		layers, err := r.checkedChain(ctx, v)
 		if err != nil {

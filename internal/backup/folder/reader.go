@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"sync"
 	"syscall"
 	"time"
 
@@ -73,10 +74,12 @@ func (l Listing) Removes(k Keep, next time.Time) []State {
 
 // A Reader reads one state, which is not removed meanwhile. It changes nothing in the folder.
 type Reader struct {
-	dir    *confined.Dir
-	state  State
-	heads  heads
-	chains map[int]chain // ReadRange has opened and checked these, by volume.
+	dir   *confined.Dir
+	state State
+	heads heads
+
+	mu     sync.Mutex
+	chains map[int]chain // withChain has opened and checked these, by volume.
 }
 
 // NewReader opens the state that word names, as for Choose.

@@ -81,7 +81,7 @@ func (s *State) Volume(number int) *Volume {
 	return nil
 }
 
-// Choose returns the state that has a name or a number. The empty word stands for the newest state.
+// Choose returns the state that has a name or a number, or that is the snapshot of that name. The empty word stands for the newest state.
 func Choose(states []State, word string) (State, error) {
 	if len(states) == 0 {
 		return State{}, fmt.Errorf("the folder has no whole state yet: run 'urbdadm backup' to its end")
@@ -90,7 +90,7 @@ func Choose(states []State, word string) (State, error) {
 		return states[len(states)-1], nil
 	}
 	i := slices.IndexFunc(states, func(s State) bool {
-		return s.Name() == word || s.Renamed == word || strconv.FormatInt(s.Number, 10) == word
+		return s.Name() == word || s.Renamed == word || strconv.FormatInt(s.Number, 10) == word || slices.Contains(s.Snapshots(), word)
 	})
 	if i < 0 {
 		return State{}, fmt.Errorf("the folder has no state %.64q: 'urbdadm backup --list' shows the states", word)

@@ -28,6 +28,8 @@ type Request struct {
 	Force   bool  `json:"force"`             // The state is taken though it is older, or of another volume.
 	AnyDate bool  `json:"anyDate,omitempty"` // The state is taken though the newest one has a later date.
 
+	IsUrgent bool `json:"urgent,omitempty"` // Somebody waits for the state, so Prune leaves the pass over all blocks to the next backup.
+
 	Origin string `json:"origin,omitempty"` // The data have started anew from the state of this name, in generations of their own.
 
 	// IsSecondPass says that the blocks so far were of no single instant. The same volumes follow once more, with all that
@@ -75,6 +77,7 @@ type Writer struct {
 	mustHeal   bool            // The folder was in doubt from the start, so the sender compares every block.
 	findings   map[int]finding // What Verify has found in each volume of the newest state.
 	isVerified bool
+	isUrgent   bool
 	isClosed   bool
 	request    *Request
 	volume     *volumeWriter
@@ -247,7 +250,7 @@ func (w *Writer) Begin(ctx context.Context, q Request, progress Progress) error 
 			return fmt.Errorf("the folder has %d states, because some are pinned, in use or have been written to. Unpin or remove those that you do not need", len(c.States))
 		}
 		q.Volumes = slices.Clone(q.Volumes)
-		w.request = &q
+		w.request, w.isUrgent = &q, q.IsUrgent
 		return fillReserve(w.dir)
 	})
 }
@@ -389,6 +392,9 @@ func (w *Writer) Commit() (s State, err error) {
 
 // Prune reads the new state back, and a part of the others. It then removes the states that nobody needs.
 func (w *Writer) Prune(ctx context.Context, progress Progress) (Pruned, error) {
+	if w.isUrgent {
+		return w.pruneAfter(ctx, 0, progress)
+	}
 	return w.pruneAfter(ctx, w.catalog.ReadBack.due(time.Now()), progress)
 }
 

@@ -62,7 +62,9 @@ type call struct {
 	Request *folder.Request `json:"request,omitempty"`
 	Known   string          `json:"known,omitempty"`
 	Order   folder.Order    `json:"order,omitzero"`
-	Run     block.Run       `json:"run,omitzero"` // It is for ReadRange and Extent.
+	Run     block.Run       `json:"run,omitzero"`   // It is for ReadRange and Extent.
+	Runs    []block.Run     `json:"runs,omitempty"` // They are for ReadRuns, CheckRuns and HashesOf.
+	Digest  block.Hash      `json:"digest,omitzero"`
 }
 
 // maxCall bounds the JSON of a call, which takes many times its length when it is decoded.

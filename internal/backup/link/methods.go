@@ -3,9 +3,11 @@ package link
 import (
 	"cmp"
 	"context"
+	"errors"
 
 	"github.com/urbd/urbd/internal/backup/block"
 	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/release"
 )
 
 // The methods in this file do what those of the same names in package folder do. They end with the context of NewClient.
@@ -79,8 +81,16 @@ func (c *Client) BeginVolume() (stored int64, err error) {
 // Compare is that of folder.Writer.
 func (c *Client) Compare(runs []block.Run, digest block.Hash) ([]block.Hash, error) {
 	answer, err := c.ask(kindCompare, appendRuns(nil, digest, runs), waiter{})
-	if err != nil || len(answer) == 0 {
+	if err != nil {
 		return nil, err
+	}
+	return hashesIn(answer, runs)
+}
+
+// hashesIn reads the answer to a comparison.
+func hashesIn(answer []byte, runs []block.Run) ([]block.Hash, error) {
+	if len(answer) == 0 {
+		return nil, nil
 	}
 	hashes := make([]block.Hash, block.WithData(runs))
 	if len(answer) != len(hashes)*block.HashSize {
@@ -156,7 +166,45 @@ func (c *Client) Extent(_ context.Context, volume int, run block.Run) (part bloc
 	return part, nil
 }
 
-// ReadRange is that of folder.Reader.
-func (c *Client) ReadRange(_ context.Context, volume int, run block.Run, take func(*block.Batch) error) error {
-	return c.call(call{Method: "ReadRange", Volume: volume, Run: run}, waiter{take: take}, nil)
+// ReadRuns is that of folder.Reader. A receiver of 0.5 can only read a single run.
+func (c *Client) ReadRuns(_ context.Context, volume int, runs []block.Run, take func(*block.Batch) error) error {
+	q := call{Method: "ReadRuns", Volume: volume, Runs: runs}
+	if take == nil {
+		q.Method = "CheckRuns"
+	} else if len(runs) == 1 {
+		q = call{Method: "ReadRange", Volume: volume, Run: runs[0]}
+	}
+	return c.call(q, waiter{take: take}, nil)
+}
+
+// canCompare returns errors.ErrUnsupported for a receiver of 0.5.
+func (c *Client) canCompare() error {
+	if release.Level(c.told.Load()) < release.Level06 {
+		return errors.ErrUnsupported
+	}
+	return nil
+}
+
+// HashesOf is that of folder.Reader.
+func (c *Client) HashesOf(_ context.Context, volume int, runs []block.Run, digest block.Hash) ([]block.Hash, error) {
+	var answer []byte
+	err := c.canCompare()
+	if err == nil {
+		err = c.call(call{Method: "HashesOf", Volume: volume, Runs: runs, Digest: digest}, waiter{}, &answer)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return hashesIn(answer, runs)
+}
+
+// DifferencesTo is that of folder.Reader.
+func (c *Client) DifferencesTo(_ context.Context, volume int, base string, found func(block.Run) error) error {
+	if err := c.canCompare(); err != nil {
+		return err
+	}
+	take := func(b *block.Batch) error {
+		return b.Each(func(r block.Run, _ []byte, _ []block.Hash) error { return found(r) })
+	}
+	return c.call(call{Method: "DifferencesTo", Volume: volume, State: base}, waiter{take: take}, nil)
 }

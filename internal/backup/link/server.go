@@ -218,6 +218,7 @@ func (s *server) write(ctx context.Context, c call) (any, error) {
 }
 
 func (s *server) read(ctx context.Context, c call) (any, error) {
+	send := func(b *block.Batch) error { return s.out.send(kindBlocks, s.packer.pack(b)) }
 	switch c.Method {
 	case "Attachments":
 		return s.reader.Attachments()
@@ -226,9 +227,34 @@ func (s *server) read(ctx context.Context, c call) (any, error) {
 	case "Extent":
 		return s.reader.Extent(ctx, c.Volume, c.Run)
 	case "ReadRange":
-		return nil, s.reader.ReadRange(ctx, c.Volume, c.Run, func(b *block.Batch) error { return s.out.send(kindBlocks, s.packer.pack(b)) })
+		return nil, s.reader.ReadRuns(ctx, c.Volume, []block.Run{c.Run}, send)
+	case "ReadRuns":
+		return nil, s.reader.ReadRuns(ctx, c.Volume, c.Runs, send)
+	case "CheckRuns":
+		return nil, s.reader.ReadRuns(ctx, c.Volume, c.Runs, nil)
+	case "HashesOf":
+		hashes, err := s.reader.HashesOf(ctx, c.Volume, c.Runs, c.Digest)
+		return block.AppendHashes(nil, hashes), err
+	case "DifferencesTo":
+		return nil, s.sendDifferences(ctx, c, send)
 	case "Read":
-		return nil, s.reader.Read(ctx, c.Volume, func(b *block.Batch) error { return s.out.send(kindBlocks, s.packer.pack(b)) })
+		return nil, s.reader.Read(ctx, c.Volume, send)
 	}
 	return nil, outOfPlace(c)
+}
+
+// sendDifferences sends the runs as those of zeroes, which have no data.
+func (s *server) sendDifferences(ctx context.Context, c call, send func(*block.Batch) error) error {
+	var b block.Batch
+	err := s.reader.DifferencesTo(ctx, c.Volume, c.State, func(r block.Run) (err error) {
+		r.IsZero = true
+		if b.Runs = block.Append(b.Runs, r); len(b.Runs) == block.PerBatch {
+			err, b.Runs = send(&b), b.Runs[:0]
+		}
+		return err
+	})
+	if err != nil || len(b.Runs) == 0 {
+		return err
+	}
+	return send(&b)
 }

@@ -52,7 +52,7 @@ func (k *kin) learn(r *control.Resource, now time.Time) {
 	volumes := map[int]generations{}
 	for i := range r.Devices {
 		d := &r.Devices[i]
-		g, before := generations{lineageOf(r, d), now, d.Info.DiskState == genl.UpToDate}, k.volumes[int(d.Volume)]
+		g, before := generations{backup.LineageOf(r, d), now, d.Info.DiskState == genl.UpToDate}, k.volumes[int(d.Volume)]
 		if !g.isSure || g.To(before.Lineage) == view.Follows {
 			for _, uuid := range append([]uint64{before.Current}, before.Ancestors...) {
 				if uuid != 0 && uuid != g.Current && !slices.Contains(g.Ancestors, uuid) && len(g.Ancestors) < mostAncestors {
@@ -66,21 +66,6 @@ func (k *kin) learn(r *control.Resource, now time.Time) {
 		volumes[int(d.Volume)] = g
 	}
 	k.volumes, k.origin = volumes, originOf(r)
-}
-
-func lineageOf(r *control.Resource, d *control.Device) view.Lineage {
-	if d.Info.DiskState == genl.Diskless {
-		return view.LineageOf(d.Stats.ExposedDataUUID, nil)
-	}
-	var ancestors []uint64
-	for _, c := range r.Connections {
-		for _, p := range c.PeerDevices {
-			if p.Volume == d.Volume {
-				ancestors = append(ancestors, p.Stats.BitmapUUID)
-			}
-		}
-	}
-	return view.LineageOf(d.Stats.CurrentUUID, append(ancestors, d.Stats.HistoryUUIDs[:]...))
 }
 
 // claims returns nil if a state is of this resource's data, or they have started anew from it.

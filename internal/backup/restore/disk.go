@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -24,7 +25,7 @@ type disk struct {
 
 // openDisk opens a block device, which nobody can mount until Close.
 func openDisk(path string, size int64) (Target, error) {
-	f, err := os.OpenFile(path, os.O_WRONLY|unix.O_EXCL, 0)
+	f, err := os.OpenFile(path, os.O_RDWR|unix.O_EXCL, 0)
 	if errors.Is(err, unix.EBUSY) {
 		return nil, fmt.Errorf("%s is in use. Stop what has it open, or unmount it", path)
 	} else if err != nil {
@@ -39,6 +40,20 @@ func openDisk(path string, size int64) (Target, error) {
 		return nil, err
 	}
 	return &disk{File: f, head: make([]byte, min(size, headSize))}, nil
+}
+
+// ReadAt reads past the page cache, which may have data from before the last writes of another node.
+func (d *disk) ReadAt(p []byte, offset int64) (int, error) {
+	flags, err := unix.FcntlInt(d.Fd(), unix.F_GETFL, 0)
+	if err == nil {
+		_, err = unix.FcntlInt(d.Fd(), unix.F_SETFL, flags|unix.O_DIRECT)
+	}
+	if err != nil {
+		return 0, err
+	}
+	n, err := d.File.ReadAt(p, offset)
+	_, unset := unix.FcntlInt(d.Fd(), unix.F_SETFL, flags)
+	return n, cmp.Or(err, unset)
 }
 
 // writeHead makes the head stable as it is in memory.

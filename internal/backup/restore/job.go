@@ -41,15 +41,22 @@ type Job struct {
 	Holder string // The folder holds the state under this name until the end. Without it, nothing is written into the folder.
 
 	IsChecked bool // The caller has just checked the state.
-	Progress  func(step string, done, total int64)
-	Stderr    io.Writer
+	IsFull    bool // Every block is written, and none of the destination is read.
+	// Base may be nil. It is called when the restore has begun, and returns the name of a state whose data the destination has, or "".
+	Base func() string
+
+	Progress func(step string, done, total int64)
+	Stderr   io.Writer
 
 	// Choose sets these.
 	State   folder.State
 	Volumes []folder.Volume
 
-	from    backup.Reader
-	targets []Target
+	Written int64 // Write has written or zeroed so many bytes.
+
+	from        backup.Reader
+	targets     []Target
+	differences []*differences // There is one for each target, unless every block is written.
 }
 
 // Choose opens the state.
@@ -151,8 +158,7 @@ func (j *Job) Write(ctx context.Context) error {
 	}
 	for i, v := range j.Volumes {
 		step := fmt.Sprintf("restoring volume %d", v.Number)
-		err := Volume(ctx, j.from, v, j.targets[i], func(done, total int64) { j.Progress(step, done, total) })
-		switch {
+		switch err := j.writeVolume(ctx, i, j.progressOf(step)); {
 		case err == nil:
 		case !j.To.IsInPlace() && errors.Is(err, backup.ErrDamaged): // No repetition would end this restore.
 			return j.withdraw(ctx, before, begun, fmt.Errorf("%s: %w", step, err))
@@ -162,6 +168,8 @@ func (j *Job) Write(ctx context.Context) error {
 			return fmt.Errorf("%s: %w", step, err)
 		}
 	}
+	closeAll(j.targets) // A service may mount the volumes as soon as the restore has ended.
+	j.targets = nil
 	ctx, cancel := tidying(ctx)
 	defer cancel()
 	if err := j.To.Remember(ctx, left); err != nil {
@@ -173,13 +181,69 @@ func (j *Job) Write(ctx context.Context) error {
 	return nil
 }
 
+func (j *Job) progressOf(step string) folder.Progress {
+	return func(done, total int64) { j.Progress(step, done, total) }
+}
+
+func (j *Job) writeVolume(ctx context.Context, i int, progress folder.Progress) error {
+	if j.differences == nil {
+		j.Written += j.Volumes[i].Size
+		return Volume(ctx, j.from, j.Volumes[i], j.targets[i], progress)
+	}
+	written, err := j.differences[i].write(ctx, j.targets[i], progress)
+	j.Written += written
+	return err
+}
+
+// begin has the restore remembered, and checks all that is going to be written.
 func (j *Job) begin(ctx context.Context, begun control.Restore) error {
+	if !j.mayLeaveOut(ctx) {
+		if err := j.check(ctx); err != nil {
+			return err
+		}
+		return j.To.Remember(ctx, begun)
+	}
+	// The record comes first here. It keeps new clients away, whose writes the comparison might miss.
+	if err := j.To.Remember(ctx, begun); err != nil {
+		return err
+	}
+	base := ""
+	if j.Base != nil {
+		base = j.Base()
+	}
+	for i, v := range j.Volumes {
+		d, err := findDifferences(ctx, j.from, v, j.targets[i].(readableTarget), base, j.progressOf)
+		if errors.Is(err, errors.ErrUnsupported) {
+			j.differences = nil
+			return j.check(ctx)
+		} else if err != nil {
+			return fmt.Errorf("%s: %w", j.Place, err)
+		}
+		j.differences = append(j.differences, d)
+	}
+	return nil
+}
+
+// mayLeaveOut reports whether the blocks that the destination has already need not be written.
+func (j *Job) mayLeaveOut(ctx context.Context) bool {
+	r, isResource := j.To.(*Resource)
+	if !isResource || j.IsFull {
+		return false
+	}
+	if j.Base != nil || r.isKinOf(&j.State) {
+		return true
+	}
+	l, _ := j.Place.List(ctx, j.Stderr) // A disk remembers only a few generations, and the place has followed them all.
+	return len(l.States) > 0 && r.isKinOf(&l.States[len(l.States)-1])
+}
+
+func (j *Job) check(ctx context.Context) error {
 	if j.To.IsInPlace() && !j.IsChecked {
-		if err := j.from.Check(ctx, func(done, total int64) { j.Progress("checking", done, total) }); err != nil {
+		if err := j.from.Check(ctx, j.progressOf("checking")); err != nil {
 			return fmt.Errorf("%s: %w", j.Place, err)
 		}
 	}
-	return j.To.Remember(ctx, begun)
+	return nil
 }
 
 // withdraw ends a job that has overwritten nothing.

@@ -15,10 +15,13 @@ import (
 	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/netlink"
+	"github.com/urbd/urbd/internal/backup"
 	"github.com/urbd/urbd/internal/backup/folder"
 	"github.com/urbd/urbd/internal/cli/terminal"
 	"github.com/urbd/urbd/internal/jsonform"
+	"github.com/urbd/urbd/internal/service/promoter"
 	"github.com/urbd/urbd/internal/service/servicefile"
+	"github.com/urbd/urbd/internal/view"
 )
 
 // ErrNotUp says that the daemon does not have a resource.
@@ -78,7 +81,7 @@ func (r *Resource) CheckFree(volumes []folder.Volume) error {
 	if err := r.look(); err != nil {
 		return err
 	}
-	if s, _ := servicefile.Read(r.name); s != nil && s.Mode == servicefile.Run && !r.last.IsUnfinished() { // A damaged file starts nothing.
+	if s, _ := servicefile.Read(r.name); s != nil && s.Mode == servicefile.Run && !r.last.IsUnfinished() && !isKeptAway(r.name) { // A damaged file starts nothing.
 		return fmt.Errorf("%s is in use by its service. Run 'urbdadm service %[1]s stop' and 'urbdadm primary %[1]s' first", r.name)
 	}
 	if err := r.checkRole(); err != nil {
@@ -95,6 +98,21 @@ func (r *Resource) CheckFree(volumes []folder.Volume) error {
 		}
 	}
 	return nil
+}
+
+// isKeptAway reports whether a command, such as rollback, keeps the service of a resource from this node.
+func isKeptAway(resource string) bool {
+	move := servicefile.ReadMove(resource)
+	return move != nil && !move.Here && !promoter.IsHere(resource)
+}
+
+// isKinOf reports whether the resource shares its past with a state. The disks of any other resource may differ from each other
+// where nothing has been written yet, so this node's copy says nothing of theirs.
+func (r *Resource) isKinOf(s *folder.State) bool {
+	return !slices.ContainsFunc(s.Volumes, func(v folder.Volume) bool {
+		d := r.now.Device(uint32(v.Number))
+		return d != nil && backup.LineageOf(r.now, d).To(v.Lineage) == view.Unrelated
+	})
 }
 
 // Lacks returns the sizes of those volumes that are smaller in the resource.

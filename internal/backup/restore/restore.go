@@ -3,7 +3,7 @@
 //	Job: hold the state, check it, remember the beginning --> Volume --> Target: a file, a disk or an NBD socket
 //	     then remember the end, and release the state
 //
-// Package unfinished has the memory of a restore that has not ended.
+// A resource that has gone on from the state gets only the blocks that differ. Package unfinished has the memory of a restore that has not ended.
 package restore
 
 import (
@@ -29,47 +29,75 @@ type Source interface {
 	Read(ctx context.Context, volume int, take func(*block.Batch) error) error
 }
 
-// mostZeroes bounds one call of Zero, so that a large hole shows progress and can be interrupted.
-const mostZeroes = 256 << 20
-
 // Volume writes all of a volume, also its holes.
 func Volume(ctx context.Context, from Source, v folder.Volume, to Target, progress folder.Progress) error {
-	done := int64(0)
-	zeroUntil := func(end int64) error {
-		for done < end {
-			length := min(end-done, mostZeroes)
-			if err := to.Zero(done, length); err != nil {
-				return err
-			}
-			done += length
-			if progress(done, v.Size); ctx.Err() != nil {
-				return context.Cause(ctx)
-			}
-		}
-		return nil
-	}
-	err := from.Read(ctx, v.Number, func(b *block.Batch) error {
-		// The blocks may come from another machine, which must not get us to write behind the volume's end.
-		if err := block.CheckRuns(b.Runs, block.Count(done), block.Count(v.Size)); err != nil {
-			return fmt.Errorf("the blocks of volume %d are out of place: %w", v.Number, err)
-		}
-		defer func() { progress(done, v.Size) }()
-		return b.Each(func(r block.Run, data []byte, _ []block.Hash) error {
-			if err := zeroUntil(r.First * block.Size); err != nil || r.IsZero {
-				return err
-			}
-			data = data[:min(int64(len(data)), v.Size-done)]
-			done += int64(len(data))
-			return to.Write(data, r.First*block.Size)
-		})
-	})
-	if err == nil {
-		err = zeroUntil(v.Size)
-	}
+	w := &writer{ctx: ctx, volume: v, to: to, progress: progress}
+	err := w.write([]block.Run{{Count: block.Count(v.Size)}}, func(take func(*block.Batch) error) error { return from.Read(ctx, v.Number, take) })
 	if err != nil {
 		return err
 	}
 	return to.Finish()
+}
+
+// mostZeroes bounds one call of Zero, so that a large hole shows progress and can be interrupted.
+const mostZeroes = 256 << 20
+
+// A writer gives a target some runs of a state's volume.
+type writer struct {
+	ctx      context.Context
+	volume   folder.Volume
+	to       Target
+	progress folder.Progress
+
+	left    []block.Run // These blocks are still to be written.
+	written int64
+}
+
+// write writes runs, of which read hands on the blocks that have data. All their other blocks become zeroes.
+func (w *writer) write(runs []block.Run, read func(take func(*block.Batch) error) error) error {
+	w.left = append(w.left[:0], runs...)
+	err := read(func(b *block.Batch) error { return b.Each(w.writeData) })
+	if err != nil {
+		return err
+	}
+	return w.zeroUntil(block.Count(w.volume.Size))
+}
+
+func (w *writer) writeData(r block.Run, data []byte, _ []block.Hash) error {
+	if err := w.zeroUntil(r.First); err != nil || r.IsZero {
+		return err
+	}
+	// The blocks may come from another machine, which must not get us to write anywhere else.
+	if len(w.left) == 0 || w.left[0].First != r.First || w.left[0].Count < r.Count {
+		return fmt.Errorf("the blocks of volume %d from block %d on are out of place", w.volume.Number, r.First)
+	}
+	offset, length := w.advance(r.Count)
+	return w.to.Write(data[:length], offset)
+}
+
+func (w *writer) zeroUntil(end int64) error {
+	for len(w.left) > 0 && w.left[0].First < end {
+		if err := w.to.Zero(w.advance(min(w.left[0].Count, end-w.left[0].First, mostZeroes/block.Size))); err != nil {
+			return err
+		}
+		if w.ctx.Err() != nil {
+			return context.Cause(w.ctx)
+		}
+	}
+	return nil
+}
+
+// advance takes some blocks off the first run that is left, and returns their bytes within the volume.
+func (w *writer) advance(count int64) (offset, length int64) {
+	first := &w.left[0]
+	offset = first.First * block.Size
+	length = min(count*block.Size, w.volume.Size-offset)
+	if first.First, first.Count = first.First+count, first.Count-count; first.Count == 0 {
+		w.left = w.left[1:]
+	}
+	w.written += length
+	w.progress(offset+length, w.volume.Size)
+	return offset, length
 }
 
 func tooSmall(path string, has, needs int64) error {

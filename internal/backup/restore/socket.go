@@ -6,10 +6,11 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"syscall"
 )
 
-// These are the few words of the NBD protocol that a writer needs.
+// These are the few words of the NBD protocol that a restore needs.
 const (
 	nbdMagic      = 0x4e42444d41474943
 	optionMagic   = 0x49484156454f5054
@@ -18,6 +19,7 @@ const (
 	clientFlags   = 3 // NBD_FLAG_C_FIXED_NEWSTYLE and NBD_FLAG_C_NO_ZEROES
 	optExportName = 1
 
+	cmdRead        = 0
 	cmdWrite       = 1
 	cmdDisconnect  = 2
 	cmdFlush       = 3
@@ -127,6 +129,25 @@ func (s *socket) request(command uint16, offset, length int64, data []byte) erro
 		return err
 	}
 	return s.send(command, offset, length, data)
+}
+
+// ReadAt must not be called while a write has no reply.
+func (s *socket) ReadAt(p []byte, offset int64) (done int, _ error) {
+	const longest = 1 << 20
+	for part := range slices.Chunk(p, longest) {
+		if err := s.send(cmdRead, offset+int64(done), int64(len(part)), nil); err != nil {
+			return done, err
+		}
+		if err := s.await(0); err != nil {
+			s.unanswered = 0 // The reply to a read that has failed has no data.
+			return done, err
+		}
+		if _, err := io.ReadFull(s.conn, part); err != nil {
+			return done, s.explain(err)
+		}
+		done += len(part)
+	}
+	return done, nil
 }
 
 func (s *socket) Write(data []byte, offset int64) error {

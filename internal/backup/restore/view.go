@@ -113,7 +113,7 @@ func (v storedVolume) ReadAt(p []byte, offset int64) (int, error) {
 			return nil
 		})
 	}
-	if err := s.ask(func() error { return s.from.ReadRange(s.ctx, v.Number(), wanted, take) }); err != nil {
+	if err := s.ask(func() error { return s.from.ReadRuns(s.ctx, v.Number(), []block.Run{wanted}, take) }); err != nil {
 		return 0, err
 	}
 	return len(p), nil

@@ -27,35 +27,49 @@ import (
 
 // This file has the commands backup and backup-node. report.go has their texts.
 
-var backupVerb = verb.Verb{Name: "backup", Run: run(command.backup), Usage: "RESOURCE [HOST:]FOLDER",
-	Help:    "copy all volumes, as they are at one instant, into a folder; after the first time only what has changed",
+var backupVerb = verb.Verb{Name: "backup", Run: run(command.backup), Usage: "RESOURCE [PLACE]",
+	Help:    "copy all volumes, as they are at one instant, to another place; after the first time only what has changed",
 	Example: "backup r0 vault:/srv/backup/r0 --keep-daily 14",
-	Details: "It works on any node with a good disk, best on a Secondary, and the volumes stay in use. HOST needs only urbdadm and ssh. " +
-		"The exit code is 0 if the state is stored, 2 if the folder is damaged, 3 if another sender has it, 4 if this node is not fit, " +
-		"5 if the folder belongs to another volume, and 1 for any other failure.",
-	Options: []verb.Option{
-		{Name: "keep-last", Arg: getopt.Required, Help: "Keep so many of the newest states. The options --keep-* together replace the folder's rule, which is at first --keep-last 3 --keep-daily 7."},
-		{Name: "keep-minutely", Arg: getopt.Required, Help: "Keep the last state of each of so many minutes."},
-		{Name: "keep-hourly", Arg: getopt.Required, Help: "Keep the last state of each of so many hours."},
-		{Name: "keep-daily", Arg: getopt.Required, Help: "Keep the last state of each of so many days."},
-		{Name: "keep-weekly", Arg: getopt.Required, Help: "Keep the last state of each of so many weeks."},
-		{Name: "keep-monthly", Arg: getopt.Required, Help: "Keep the last state of each of so many months."},
-		{Name: "force", Arg: getopt.None, Help: "Store the state even if it is older than the folder's newest, or of another volume."},
-		{Name: "anew", Arg: getopt.None, Help: "Begin a new folder where that of the earlier backups is lost for good."},
-		{Name: "scratch", Arg: getopt.Required, Help: "Keep the old content of blocks that are written meanwhile in this FOLDER. The default is " + view.DefaultScratch + "."},
-		{Name: "scratch-limit", Arg: getopt.Required, Help: "Give the backup up when those blocks take more than this SIZE, such as 10G."},
-		{Name: "every", Arg: getopt.Required, Help: "Have the nodes repeat the backup with this PERIOD, such as 30s, 15m, 6h or 1d. 'off' ends that, and needs no folder."},
-		{Name: "without", Arg: getopt.Required, Help: "With --every, leave out this NODE, which is down. Repeat the command when it is back."},
-		{Name: "yes", Arg: getopt.None, Help: "Do not ask before the plan of --every is carried out, or before a new rule removes states."},
-		{Name: "list", Arg: getopt.None, Help: "List the folder's states, and make none. The resource may be left out."},
-		{Name: "json", Arg: getopt.Optional, Help: "With --list, print JSON."},
-		{Name: "check", Arg: getopt.None, Help: "Read a state and hold it against its hashes, and make none. The resource may be left out."},
-		{Name: "state", Arg: getopt.Required, Help: "With --check, take the state with this name or number, and not the newest one."},
-		{Name: "pin", Arg: getopt.Required, Help: "Keep the STATE with this name or number whatever the rule says, and make none. The resource may be left out."},
-		{Name: "unpin", Arg: getopt.Required, Help: "Leave this STATE to the rule again, also if a restore holds it, and make none. The resource may be left out."},
-		{Name: "prune", Arg: getopt.None, Help: "Remove the states that the rule does not keep, also on a full disk, and make none. It takes --keep-*. The resource may be left out."},
-		{Name: "repair", Arg: getopt.None, Help: "Make the folder's damaged catalog again from its states, and make no state."},
-	}}
+	Details: "A PLACE is [HOST:]FOLDER, and HOST needs only urbdadm and ssh. It may be left out for a resource that has a repeated backup or snapshots. " +
+		"A backup works on any node with a good disk, best on a Secondary, and the volumes stay in use. " +
+		"The options that look at states or tend the place make no state, and need only the resource or the place. " +
+		"The exit code is 0 if the state is stored, 2 if the place is damaged, 3 if another sender has it, 4 if this node is not fit, " +
+		"5 if the place belongs to another volume, and 1 for any other failure.",
+	Options: slices.Concat(
+		verb.Task("Make one backup", slices.Concat([]verb.Option{
+			{Name: "force", Arg: getopt.None, Help: "Store the state even if it is older than the newest one, or of another volume."},
+			{Name: "anew", Arg: getopt.None, Help: "Begin a new place where that of the earlier backups is lost for good."},
+		}, scratchOptions)),
+		verb.Task("Have the nodes repeat it", []verb.Option{
+			{Name: "every", Arg: getopt.Required, Help: "Repeat the backup with this PERIOD, such as 30s, 15m, 6h or 1d. 'off' ends that."},
+			{Name: "without", Arg: getopt.Required, Help: "With --every, leave out this NODE, which is down. Repeat the command when it is back."},
+			{Name: "yes", Arg: getopt.None, Help: "Do not ask before the plan of --every is carried out, or before a new rule removes states."},
+		}),
+		verb.Task("Choose the states that stay", []verb.Option{
+			{Name: "keep-last", Arg: getopt.Required, Help: "Keep so many of the newest states. The options --keep-* together replace the rule, which is at first --keep-last 3 --keep-daily 7."},
+			{Name: "keep-minutely", Arg: getopt.Required, Help: "Keep the last state of each of so many minutes."},
+			{Name: "keep-hourly", Arg: getopt.Required, Help: "Keep the last state of each of so many hours."},
+			{Name: "keep-daily", Arg: getopt.Required, Help: "Keep the last state of each of so many days."},
+			{Name: "keep-weekly", Arg: getopt.Required, Help: "Keep the last state of each of so many weeks."},
+			{Name: "keep-monthly", Arg: getopt.Required, Help: "Keep the last state of each of so many months."},
+		}),
+		verb.Task("Look at the states", []verb.Option{
+			{Name: "list", Arg: getopt.None, Help: "List the states."},
+			{Name: "json", Arg: getopt.Optional, Help: "With --list, print JSON."},
+			{Name: "check", Arg: getopt.None, Help: "Read the newest state, and hold it against its hashes."},
+			{Name: "state", Arg: getopt.Required, Help: "With --check, take the state or snapshot with this name or number."},
+		}),
+		verb.Task("Tend the place", []verb.Option{
+			{Name: "pin", Arg: getopt.Required, Help: "Keep the STATE with this name or number whatever the rule says."},
+			{Name: "unpin", Arg: getopt.Required, Help: "Leave this STATE to the rule again, also if a restore holds it."},
+			{Name: "prune", Arg: getopt.None, Help: "Remove the states that the rule does not keep, also on a full disk. It takes --keep-*."},
+			{Name: "repair", Arg: getopt.None, Help: "Make the damaged catalog of a folder again from its states. It needs the resource."},
+		}))}
+
+var scratchOptions = []verb.Option{
+	{Name: "scratch", Arg: getopt.Required, Help: "Keep the old content of blocks that are written meanwhile in this FOLDER. The default is " + view.DefaultScratch + "."},
+	{Name: "scratch-limit", Arg: getopt.Required, Help: "Give up when those blocks take more than this SIZE, such as 10G."},
+}
 
 var backupNodeVerb = verb.Verb{Name: backuplink.Verb, IsExpert: true, Run: run(command.backupNode), Usage: "[FOLDER]",
 	Help: "do the far side's part of backup and restore, which run this command through ssh; with FOLDER, only there", Example: backuplink.Verb + " /srv/backup"}
@@ -116,37 +130,53 @@ func (c command) backup() int {
 	return c.reportBackup(ctx, err)
 }
 
-// backupOptions reads the command line. The resource may be missing only where the folder names it.
+// backupOptions reads the command line. The resource may be missing only where the place names it.
 func (c command) backupOptions(mode string) (o backup.Options, err error) {
-	words := c.Words
+	words, needsResource := c.Words, mode == "" || mode == "every" || mode == "repair"
+	incomplete := fmt.Errorf("give a resource and a folder, as in: %s backup r0 vault:/srv/backup/r0", c.Program)
 	switch {
-	case len(words) == 2:
+	case len(words) == 2, len(words) == 1 && needsResource && words[0] == verb.ResourceOf(words[0]) && !isPath(words[0]):
 		o.Resource = words[0]
-	case len(words) != 1 || mode == "" || mode == "every" || mode == "repair":
-		return o, fmt.Errorf("give a resource and a folder, as in: %s backup r0 vault:/srv/backup/r0", c.Program)
+	case len(words) != 1 || needsResource:
+		return o, incomplete
 	}
 	if o.Resource == "all" || o.Resource != verb.ResourceOf(o.Resource) {
 		return o, fmt.Errorf("a folder has all volumes of one resource: name that resource in place of '%s'", o.Resource)
 	}
-	parse := backup.ParsePlace
-	if len(words) == 1 {
-		parse = placeOf
+	isKnown := true
+	switch {
+	case len(words) == 2:
+		o.Place, err = backup.ParsePlace(words[1])
+	case needsResource:
+		o.Place, isKnown, err = backup.PlaceOf(o.Resource)
+	default:
+		o.Place, err = backup.FindPlace(words[0])
 	}
-	if o.Place, err = parse(words[len(words)-1]); err != nil {
+	if !isKnown {
+		return o, incomplete
+	} else if err != nil {
 		return o, err
 	}
 	if o.Keep, err = c.keepOptions(); err != nil {
 		return o, err
 	}
-	if text := c.First("scratch-limit"); text != "" {
-		if o.ScratchLimit, err = genl.ParseSize(text, '1'); err != nil || o.ScratchLimit <= 0 {
-			return o, fmt.Errorf("'%s' is no size: write it like 500M or 10G", text)
-		}
+	if o.Scratch, o.ScratchLimit, err = c.scratch(); err != nil {
+		return o, err
 	}
-	o.Force, o.Scratch, o.Stderr, o.OpenView = c.Has("force"), c.First("scratch"), c.Err, view.Open
+	o.Force, o.Stderr, o.OpenView = c.Has("force"), c.Err, view.Open
 	o.Anew, o.Memory = c.Has("anew"), folders.VarLib
 	o.Node, err = c.Node()
 	return o, err
+}
+
+// scratch reads scratchOptions.
+func (c command) scratch() (folder string, limit int64, err error) {
+	if text := c.First("scratch-limit"); text != "" {
+		if limit, err = genl.ParseSize(text, '1'); err != nil || limit <= 0 {
+			return "", 0, fmt.Errorf("'%s' is no size: write it like 500M or 10G", text)
+		}
+	}
+	return c.First("scratch"), limit, nil
 }
 
 // keepOptions returns nil if the folder's rule is to stay.

@@ -3,8 +3,6 @@ package verbs
 import (
 	"errors"
 	"fmt"
-	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -12,7 +10,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/urbd/urbd/control/config"
-	"github.com/urbd/urbd/internal/backup"
 	"github.com/urbd/urbd/internal/backup/farcopy"
 	"github.com/urbd/urbd/internal/backup/repeater"
 	"github.com/urbd/urbd/internal/service"
@@ -93,22 +90,6 @@ func (c command) wantedSchedule() (*farcopy.Schedule, error) {
 	return s, err
 }
 
-// placeOf reads [HOST:]FOLDER. The name of a resource whose backup is repeated stands for the folder of that backup, unless a
-// folder here has that name too.
-func placeOf(word string) (backup.Place, error) {
-	if _, err := os.Stat(filepath.Join(word, "catalog.json")); err == nil || service.CheckName(word) != nil {
-		return backup.ParsePlace(word)
-	}
-	b := farcopy.Look(word)
-	switch {
-	case b == nil:
-		return backup.ParsePlace(word)
-	case b.Unreadable != nil:
-		return backup.Place{}, b.Unreadable
-	}
-	return backup.ParsePlace(b.Folder)
-}
-
 func (c command) repeater() int {
 	if len(c.Words) != 1 || c.DryRun {
 		return c.UsageError(errors.New("repeater takes one resource and has no dry run: give just the name"))
@@ -125,9 +106,7 @@ func (c command) repeater() int {
 	}
 	// The schedule has the words of a command line, and is read as one.
 	c.Words = []string{name, b.Folder}
-	for _, option := range slices.Sorted(maps.Keys(b.Options)) {
-		c.Options = append(c.Options, verb.Given{Name: option, Value: b.Options[option]})
-	}
+	c.addOptionsOf(&b.Schedule)
 	o, err := c.backupOptions("every")
 	if err != nil {
 		return c.Report(fmt.Errorf("%s: %w", farcopy.Path(name), err))

@@ -93,7 +93,9 @@ func printStates(out io.Writer, l folder.Listing) error {
 func notesOn(s folder.State) string {
 	var notes []string
 	for _, holder := range s.Holds {
-		if holder == folder.Pin {
+		if name, isSnapshot := folder.SnapshotOf(holder); isSnapshot {
+			notes = append(notes, "snapshot "+name)
+		} else if holder == folder.Pin {
 			notes = append(notes, "pinned")
 		} else {
 			notes = append(notes, "held by "+holder)
@@ -102,15 +104,17 @@ func notesOn(s folder.State) string {
 	if s.Renamed != "" {
 		notes = append(notes, fmt.Sprintf("kept as %q", s.Renamed))
 	}
+	return strings.Join(append(notes, conditionOf(s)), ", ")
+}
+
+func conditionOf(s folder.State) string {
 	switch {
 	case s.Damage != "":
-		notes = append(notes, "damaged: "+s.Damage)
+		return "damaged: " + s.Damage
 	case s.Whole.IsZero():
-		notes = append(notes, "not read back yet")
-	default:
-		notes = append(notes, "whole")
+		return "not read back yet"
 	}
-	return strings.Join(notes, ", ")
+	return "whole"
 }
 
 // printStatesAsJSON has types of its own, so that the folder's format can change and this output stay.
@@ -120,18 +124,19 @@ func printStatesAsJSON(out io.Writer, l folder.Listing) error {
 		Bytes  int64 `json:"bytes"`
 	}
 	type state struct {
-		Name     string    `json:"name"`
-		Number   int64     `json:"number"`
-		Time     time.Time `json:"time"`
-		Resource string    `json:"resource"`
-		Node     string    `json:"node"`
-		Changed  int64     `json:"changed-bytes"`
-		Volumes  []volume  `json:"volumes"`
-		Whole    time.Time `json:"seen-whole,omitzero"`
-		Damage   string    `json:"damage,omitempty"`
-		IsPinned bool      `json:"pinned"`
-		Holds    []string  `json:"held-by,omitempty"`
-		Renamed  string    `json:"kept-as,omitempty"`
+		Name      string    `json:"name"`
+		Number    int64     `json:"number"`
+		Time      time.Time `json:"time"`
+		Resource  string    `json:"resource"`
+		Node      string    `json:"node"`
+		Changed   int64     `json:"changed-bytes"`
+		Volumes   []volume  `json:"volumes"`
+		Whole     time.Time `json:"seen-whole,omitzero"`
+		Damage    string    `json:"damage,omitempty"`
+		IsPinned  bool      `json:"pinned"`
+		Holds     []string  `json:"held-by,omitempty"`
+		Renamed   string    `json:"kept-as,omitempty"`
+		Snapshots []string  `json:"snapshots,omitempty"`
 	}
 	states := []state{}
 	for _, s := range l.States {
@@ -140,7 +145,7 @@ func printStatesAsJSON(out io.Writer, l folder.Listing) error {
 			volumes = append(volumes, volume{v.Number, v.Size})
 		}
 		states = append(states, state{s.Name(), s.Number, s.Time, s.Resource, s.Node, s.Changed, volumes,
-			s.Whole, s.Damage, slices.Contains(s.Holds, folder.Pin), s.Holds, s.Renamed})
+			s.Whole, s.Damage, slices.Contains(s.Holds, folder.Pin), s.Holds, s.Renamed, s.Snapshots()})
 	}
 	return jsonform.Write(out, states, jsonform.Indented)
 }

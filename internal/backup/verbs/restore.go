@@ -13,6 +13,7 @@ import (
 	"syscall"
 
 	"github.com/urbd/urbd/control/client"
+	"github.com/urbd/urbd/internal/backup"
 	"github.com/urbd/urbd/internal/backup/restore"
 	"github.com/urbd/urbd/internal/backup/unfinished"
 	"github.com/urbd/urbd/internal/cli/getopt"
@@ -23,20 +24,22 @@ import (
 	"github.com/urbd/urbd/internal/verb"
 )
 
-var restoreVerb = verb.Verb{Name: "restore", Run: run(command.restore), Usage: "[HOST:]FOLDER {FILE|DISK|RESOURCE}",
+var restoreVerb = verb.Verb{Name: "restore", Run: run(command.restore), Usage: "PLACE {FILE|DISK|RESOURCE}",
 	Help:    "write a state of a backup to a file, to a disk, or to a resource on its Primary",
 	Example: "restore vault:/srv/backup/r0 /var/tmp/r0.img --state 17",
-	Details: "A file or a disk begins with / or ./, and any other word names a resource. It asks before it overwrites anything, and refuses a disk " +
+	Details: "A PLACE is [HOST:]FOLDER, or the name of a resource that has a repeated backup or snapshots. " +
+		"A file or a disk begins with / or ./, and any other target is a resource, which gets only the blocks that differ. It asks before it overwrites anything, and refuses a disk " +
 		"that is in use or has DRBD's meta data. A restore that has not ended is remembered, and the same command goes on with the same state. " +
 		"The exit code is 0 if the state is written, 2 if it is damaged, and 1 for any other failure.",
 	Options: []verb.Option{
-		{Name: "state", Arg: getopt.Required, Help: "Take the state with this name or number, and not the newest one."},
+		{Name: "state", Arg: getopt.Required, Help: "Take the state or snapshot with this name or number, and not the newest one."},
 		{Name: "volume", Arg: getopt.Required, Help: "Take only the volume with this NUMBER. A file or a disk needs this if the state has several."},
+		{Name: "full", Arg: getopt.None, Help: "Write every block of a resource, and read none of it. That also makes copies equal that differ."},
 		{Name: "give-up", Arg: getopt.None, Help: "Forget an unfinished restore, and take the target as it is. The folder may be left out."},
 		{Name: "yes", Arg: getopt.None, Help: "Overwrite, or give up, without asking."},
 	}}
 
-var restoreModes = verb.Modes{"": {"state", "volume", "yes"}, "give-up": {"yes"}}
+var restoreModes = verb.Modes{"": {"state", "volume", "full", "yes"}, "give-up": {"yes"}}
 
 // restoreCall is one run of the command restore.
 type restoreCall struct {
@@ -92,7 +95,7 @@ func (c *restoreCall) readWords(mode string) (err error) {
 	if len(words) != 2 && (len(words) != 1 || mode != "give-up") || words[len(words)-1] == "" {
 		return fmt.Errorf("give a folder and a target, as in: %s restore vault:/srv/backup/r0 ./r0.img", c.Program)
 	}
-	j.Name, j.Word = words[len(words)-1], c.First("state")
+	j.Name, j.Word, j.IsFull = words[len(words)-1], c.First("state"), c.Has("full")
 	if !isPath(j.Name) && j.Name != verb.ResourceOf(j.Name) {
 		return fmt.Errorf("'%s' is neither a resource nor a path. Write ./ before a file, or choose a volume with --volume", j.Name)
 	}
@@ -104,7 +107,7 @@ func (c *restoreCall) readWords(mode string) (err error) {
 		j.Volume = &number
 	}
 	if j.Node, err = c.Node(); err == nil && mode != "give-up" {
-		j.Place, err = placeOf(words[0])
+		j.Place, err = backup.FindPlace(words[0])
 	}
 	return err
 }
@@ -173,6 +176,9 @@ func (c *restoreCall) run(ctx context.Context) error {
 	}
 	j.Progress("", 0, 0)
 	fmt.Fprintf(c.Out, "%s now has %s.\n", j.Name, j.What())
+	if c.resource != nil {
+		fmt.Fprintf(c.Out, "%s had to be written.\n", bytesOf(j.Written))
+	}
 	if left := j.To.Last(); left.IsUnfinished() {
 		terminal.Labelled(c.Err, "warning", fmt.Sprintf("The restore of volume %d is still unfinished.", left.Volumes[0]))
 	}

@@ -48,15 +48,20 @@ func (c command) pinState(ctx context.Context, o backup.Options, mode string) er
 		}
 		return err
 	}
-	// A restore loses its hold only when nothing else was meant.
-	holder, staying := "", []string(nil)
-	if slices.Contains(s.Holds, folder.Pin) {
-		holder, staying = folder.Pin, slices.DeleteFunc(s.Holds, func(h string) bool { return h == folder.Pin })
+	// A restore loses its hold only when nothing else was meant. A snapshot is deleted by its own command.
+	ending := slices.DeleteFunc(slices.Clone(s.Holds), func(h string) bool { _, isSnapshot := folder.SnapshotOf(h); return isSnapshot })
+	var staying []string
+	if slices.Contains(ending, folder.Pin) {
+		ending, staying = []string{folder.Pin}, slices.DeleteFunc(ending, func(h string) bool { return h == folder.Pin })
 	}
-	if err := o.Place.Release(ctx, s.Name(), holder, c.Err); err != nil {
-		return err
+	for _, holder := range ending {
+		if err := o.Place.Release(ctx, s.Name(), holder, c.Err); err != nil {
+			return err
+		}
 	}
 	switch {
+	case len(s.Snapshots()) > 0:
+		fmt.Fprintf(c.Out, "The state %s is unpinned, but stays until 'urbdadm snapshot %s %s --delete'.\n", s.Name(), s.Resource, s.Snapshots()[0])
 	case len(staying) > 0:
 		fmt.Fprintf(c.Out, "The state %s is unpinned, but %s still holds it. Repeat the command to end that too.\n", s.Name(), staying[0])
 	case s.Renamed != "":

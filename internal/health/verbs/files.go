@@ -45,6 +45,7 @@ var checks = map[*kept.Row]func(kept.File) []error{
 	kept.Copies:       func(f kept.File) []error { return kept.CheckCopies(f.Path) },
 	kept.Promoter:     func(f kept.File) []error { return servicefile.CheckRunFiles(f.Resource) },
 	kept.BackupStatus: func(f kept.File) []error { return farcopy.CheckStatus(f.Resource) },
+	kept.Place:        func(f kept.File) []error { return errorOf(farcopy.ReadHome(f.Resource)) },
 	kept.Names:        func(f kept.File) []error { return []error{kept.CheckNames(f.Path)} },
 	kept.Handlers:     func(f kept.File) []error { return []error{lasthandlers.Check(folders.Run, f.Resource)} },
 	kept.Journal:      func(f kept.File) []error { return []error{journalFile.ReadPart(f.Path, &struct{}{})} },

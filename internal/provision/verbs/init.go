@@ -81,7 +81,7 @@ func (c command) parseInit() (*provision.Spec, error) {
 		}
 		return provision.ParseSpec(c.Words)
 	}
-	place, err := backup.ParsePlace(c.First("from"))
+	place, err := backup.FindPlace(c.First("from"))
 	if err != nil {
 		return nil, fmt.Errorf("--from: %w", err)
 	}

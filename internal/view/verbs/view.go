@@ -18,7 +18,7 @@ import (
 	"github.com/urbd/urbd/internal/view/viewer"
 )
 
-var viewVerb = verb.Verb{Name: "view", Run: run(command.view), Usage: "{RESOURCE|--from [HOST:]FOLDER} -- COMMAND...",
+var viewVerb = verb.Verb{Name: "view", Run: run(command.view), Usage: "{RESOURCE|--from PLACE} -- COMMAND...",
 	Help:    "run a command that reads all volumes as they were at one instant, through NBD",
 	Example: `view r0 -- sh -c 'nbdcopy "$URBD_VIEW" r0.img'`,
 	Details: "The volumes stay in use, and the command sees them as after a power cut. $URBD_VIEW is the NBD URI of the first volume, and $URBD_VIEW_1 " +
@@ -27,8 +27,8 @@ var viewVerb = verb.Verb{Name: "view", Run: run(command.view), Usage: "{RESOURCE
 		{Name: "scratch", Arg: getopt.Required, Help: "Keep the blocks that are overwritten meanwhile in this FOLDER. The default is " + view.DefaultScratch + "."},
 		{Name: "scratch-limit", Arg: getopt.Required, Help: "Let the view fail when those blocks take more than this SIZE, such as 10G."},
 		{Name: "force", Arg: getopt.None, Help: "Open the view although this node's data may be old, or a scrub has found wrong blocks in them."},
-		{Name: "from", Arg: getopt.Required, Help: "In place of a resource, read the newest state of the backup in this [HOST:]FOLDER. Only the blocks that the command reads are fetched, and each is held against its hash."},
-		{Name: "state", Arg: getopt.Required, Help: "With --from, take the state with this name or number."},
+		{Name: "from", Arg: getopt.Required, Help: "In place of a resource, read the newest state of the backup in this PLACE, for which the name of a resource may stand. Only the blocks that the command reads are fetched, and each is held against its hash."},
+		{Name: "state", Arg: getopt.Required, Help: "With --from, take the state or snapshot with this name or number."},
 	}}
 
 var viewModes = verb.Modes{"": {"scratch", "scratch-limit", "force"}, "from": {"state"}}
@@ -59,7 +59,7 @@ func (c command) view() int {
 
 // viewState runs the command on a state of a backup. That needs neither a daemon nor root.
 func (c command) viewState() int {
-	place, err := backup.ParsePlace(c.First("from"))
+	place, err := backup.FindPlace(c.First("from"))
 	if err == nil && len(c.Words) == 0 {
 		err = errors.New(`give a command, as in: urbdadm view --from /srv/backup/r0 -- sh -c 'nbdinfo "$URBD_VIEW"'`)
 	}

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/urbd/urbd/internal/backup/repeater"
+	backup "github.com/urbd/urbd/internal/backup/verbs"
 	"github.com/urbd/urbd/internal/cli/getopt"
 	"github.com/urbd/urbd/internal/notify"
 	"github.com/urbd/urbd/internal/provision"
@@ -27,7 +28,8 @@ func agentVerbs() []verb.Verb {
 
 func runAgent(c *verb.Call) int {
 	handlers := map[remote.Feature]remote.Handler{
-		remote.Provision: provision.Handler(nil), remote.Service: service.Handler(c.Setup), remote.Schedule: repeater.Handler(), remote.Notify: notify.Handler()}
+		remote.Provision: provision.Handler(nil), remote.Service: service.Handler(c.Setup), remote.Schedule: repeater.Handler(), remote.Notify: notify.Handler(),
+		remote.Undo: backup.UndoHandler(c)}
 	if c.Has("only") { // A service, a schedule or a message would run programs of the caller's choice.
 		resource, disk, _ := strings.Cut(c.Last("only"), ":")
 		handlers = map[remote.Feature]remote.Handler{remote.Provision: provision.Handler(&provision.Confinement{Resource: resource, Disk: disk})}

@@ -39,6 +39,7 @@ type cmdOption struct {
 	arg   getopt.Arg
 	help  string   // If it is empty, manual.FlagHelp has the sentence.
 	words []string // values to choose from, if there are few
+	task  string   // It is verb.Option.Task.
 }
 
 // command is one word after urbdadm.
@@ -96,7 +97,7 @@ func (c *command) options() []cmdOption {
 			if o.Type == config.TypeBool {
 				kind, words = getopt.Optional, []string{"yes", "no"}
 			}
-			all = append(all, cmdOption{o.Name, kind, o.About(), words})
+			all = append(all, cmdOption{name: o.Name, arg: kind, help: o.About(), words: words})
 		}
 	}
 	for _, o := range c.ownOptions() {

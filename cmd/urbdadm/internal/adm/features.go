@@ -31,7 +31,7 @@ func init() {
 			c.scope = scopeResource
 		}
 		for _, o := range v.Options {
-			c.extra = append(c.extra, cmdOption{name: o.Name, arg: o.Arg, help: o.Help})
+			c.extra = append(c.extra, cmdOption{name: o.Name, arg: o.Arg, help: o.Help, task: o.Task})
 		}
 		addCommand(c)
 	}

@@ -169,7 +169,7 @@ func firstCommand(words []string) *command {
 }
 
 // laterCommands are those whose options must not get in the way of the abbreviations of other commands, such as --stat.
-var laterCommands = []string{"scrub", "backup", "restore", "view", "checksums"}
+var laterCommands = []string{"scrub", "backup", "restore", "view", "checksums", "snapshot", "rollback"}
 
 // optionsFor lists the options of urbdadm and of all its commands by name, as they count for cmd, which may be nil.
 // Two commands may have different options of one name.

@@ -123,7 +123,12 @@ func (a *app) helpCommand(c *command) int {
 	}
 	if opts := c.options(); len(opts) > 0 {
 		fmt.Fprintf(a.stdout, "\nOPTIONS FOR %s:\n", c.name)
+		task := ""
 		for _, o := range opts {
+			if o.task != task {
+				task = o.task
+				fmt.Fprintf(a.stdout, "\n %s:\n", task)
+			}
 			text := "--" + o.name + [...]string{"", "=...", "[=...]"}[o.arg]
 			fmt.Fprintln(a.stdout, strings.TrimRight(fmt.Sprintf("  %-33s%s", text, o.help), " "))
 		}

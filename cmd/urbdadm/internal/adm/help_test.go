@@ -9,7 +9,7 @@ import (
 
 func TestHelpListsTheEverydayCommands(t *testing.T) {
 	const want = "doctor init up down adjust service move primary secondary may-stop health notify status wait-sync apply destroy " +
-		"scrub checksums split-brain backup restore view"
+		"scrub checksums split-brain snapshot rollback backup restore view"
 	row := regexp.MustCompile(`(?m)^  ([a-z-]+)  +[A-Z]`)
 	for _, word := range []string{"--help", "help"} {
 		text, _, code := run("urbdadm", word)

@@ -59,7 +59,9 @@ var tasks = []task{
 		{"pause-sync", "Pause a resync."},
 		{"resume-sync", "Go on with a resync that was paused."},
 	}},
-	{"Back up and restore", []summary{
+	{"Back up and go back", []summary{
+		{"snapshot", "Keep the present data under a name."},
+		{"rollback", "Go back to a snapshot, with the service."},
 		{"backup", "Copy a resource into a folder, here or far away."},
 		{"restore", "Write a backup to a file, a disk or a resource."},
 		{"view", "Run a command that reads the volumes as of one instant."},
@@ -101,7 +103,7 @@ var everyday = []string{
 	"health", "notify", "status", "wait-sync",
 	"apply", "destroy",
 	"scrub", "checksums", "split-brain",
-	"backup", "restore", "view",
+	"snapshot", "rollback", "backup", "restore", "view",
 }
 
 // scopeArguments explains the arguments that the commands of a scope take.

@@ -1,0 +1,57 @@
+package folder
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/urbd/urbd/internal/pattern"
+)
+
+// A snapshot is a state with a hold whose holder has the snapshot's name. So it adds nothing to the folder's format, and
+// release 0.5, which keeps every state that is held, prunes no snapshot.
+
+const snapshotPrefix = "snapshot."
+
+// snapshotName begins with a letter, so that it is neither the name nor the number of a state.
+var snapshotName = pattern.Lazy(`^[A-Za-z][A-Za-z0-9_.-]{0,99}$`)
+
+// CheckSnapshotName refuses a name that no snapshot can have.
+func CheckSnapshotName(name string) error {
+	if !snapshotName().MatchString(name) {
+		return fmt.Errorf("%.128q cannot be the name of a snapshot. Choose up to 100 letters, digits and signs of _.- that begin with a letter", name)
+	}
+	return nil
+}
+
+// SnapshotHolder returns the holder that makes a state the snapshot of a name.
+func SnapshotHolder(name string) string { return snapshotPrefix + name }
+
+// SnapshotOf is the opposite of SnapshotHolder.
+func SnapshotOf(holder string) (name string, isSnapshot bool) {
+	return strings.CutPrefix(holder, snapshotPrefix)
+}
+
+// Snapshots returns the names under which the state is a snapshot.
+func (s *State) Snapshots() (names []string) {
+	for _, holder := range s.Holds {
+		if name, isSnapshot := SnapshotOf(holder); isSnapshot {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// CheckNewSnapshot refuses a name that is taken, and a snapshot that would leave the rule no room for its own states.
+func (l Listing) CheckNewSnapshot(name string) error {
+	const spare = 10 // It is for the states that are held by restores, or in use.
+	if s, err := Choose(l.States, name); err == nil {
+		return fmt.Errorf("the state %s has the name %s already. Choose another name, or delete that snapshot first", s.Name(), name)
+	}
+	k := l.Keep
+	room := maxStates - spare - (k.Last + k.Minutely + k.Hourly + k.Daily + k.Weekly + k.Monthly)
+	if held := slices.DeleteFunc(slices.Clone(l.States), func(s State) bool { return !s.isHeld() }); len(held) >= room {
+		return fmt.Errorf("%d states are snapshots or pinned, and the rule leaves room for no more. Delete one first", len(held))
+	}
+	return nil
+}

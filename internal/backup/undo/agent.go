@@ -1,0 +1,232 @@
+package undo
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/backup"
+	"github.com/urbd/urbd/internal/backup/farcopy"
+	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/restore"
+	"github.com/urbd/urbd/internal/release"
+	"github.com/urbd/urbd/internal/remote"
+	"github.com/urbd/urbd/internal/service/promoter"
+	"github.com/urbd/urbd/internal/service/servicefile"
+)
+
+// step is what a node is asked to do.
+type step string
+
+const (
+	stepLook     step = "look"
+	stepAwait    step = "await"    // Go on waiting for the step before.
+	stepRemember step = "remember" // Store Home.
+	stepList     step = "list"
+	stepDelete   step = "delete" // Take the name Name from its state.
+	stepFlush    step = "flush"  // Have what applications have written reach the disks.
+	stepStore    step = "store"  // Make a backup, which is the snapshot Name unless that is empty.
+
+	// These are the steps of the node that restores. rollback.go has its side of them.
+	stepChoose step = "choose" // Open the state Name.
+	stepClaim  step = "claim"  // Become Primary, and open the volumes.
+	stepWrite  step = "write"  // Write the state. The volumes have the data of the state Name, unless that is empty.
+	stepLeave  step = "leave"  // Close the volumes, and go back to the role from before stepClaim.
+)
+
+type request struct {
+	Do       step // An agent of 0.5 has other steps under the key Step, and must take none of them.
+	Resource string
+	Name     string
+
+	Home       *farcopy.Home
+	IsRepeated bool // A schedule names Home.
+	Anew       bool // A folder that has vanished may be begun again.
+
+	Scratch      string
+	ScratchLimit int64
+}
+
+type reply struct {
+	Busy *progress // The step has not ended, and has come so far.
+
+	Standing standing       // after stepLook
+	Listing  folder.Listing // after stepList
+	Stored   backup.Result  // after stepStore
+	Written  int64          // after stepWrite, in bytes
+}
+
+type progress struct {
+	What        string
+	Done, Total int64
+}
+
+// standing is what a node has of the resource.
+type standing struct {
+	Down      string // Why the resource cannot be used on the node, or "".
+	IsPrimary bool
+	HasDisks  bool
+	IsFit     bool // It has good disks and quorum.
+	MayLag    bool // A Primary does not wait for its disks.
+
+	Connected, Primaries []string // The names of its peers.
+
+	Service      servicefile.Mode // It is empty without a service.
+	IsUnfinished bool             // A restore has not ended.
+
+	Home       *farcopy.Home
+	IsRepeated bool
+	Unreadable string // Why Home is not known.
+}
+
+// A Machine is what the agent takes from the program that it runs in.
+type Machine struct {
+	Setup string // The path of urbdsetup.
+	// Backup returns the options that every backup of a resource has on this node.
+	Backup func(resource string) (backup.Options, error)
+}
+
+// agent does one step at a time. A step that takes long is answered with its progress, and goes on meanwhile.
+type agent struct {
+	Machine
+	ended    chan outcome // It is nil unless a step is under way.
+	progress atomic.Pointer[progress]
+
+	job        *restore.Job
+	resource   *restore.Resource
+	isPromoted bool
+	traffic    uint64 // It is what trafficOf returned when the volumes were opened.
+}
+
+type outcome struct {
+	reply
+	err error
+}
+
+// answerPeriod is how often the command hears of the progress.
+const answerPeriod = 200 * time.Millisecond
+
+// Handler returns the agent's handler for the requests of this package.
+func Handler(m Machine) remote.Handler {
+	a := &agent{Machine: m}
+	return remote.Handle(func(_ release.Level, q *request, r *reply) error {
+		if (q.Do == stepAwait) != (a.ended != nil) {
+			return fmt.Errorf("the step %q is out of place", q.Do)
+		}
+		if q.Do != stepAwait {
+			ended := make(chan outcome, 1)
+			a.ended = ended
+			a.show("", 0, 0)
+			go func() {
+				var o outcome
+				o.err = a.do(context.Background(), q, &o.reply)
+				ended <- o
+			}()
+		}
+		select {
+		case o := <-a.ended:
+			*r, a.ended = o.reply, nil
+			return o.err
+		case <-time.After(answerPeriod):
+			r.Busy = a.progress.Load()
+			return nil
+		}
+	})
+}
+
+func (a *agent) show(what string, done, total int64) { a.progress.Store(&progress{what, done, total}) }
+
+func (a *agent) do(ctx context.Context, q *request, r *reply) (err error) {
+	var place backup.Place
+	if q.Home != nil {
+		if place, err = backup.AtHome(q.Home, q.IsRepeated); err != nil {
+			return err
+		}
+	}
+	switch {
+	case q.Do == stepLook:
+		r.Standing = standingOf(q.Resource)
+	case q.Do == stepFlush:
+		// The file systems on a volume cannot be told from the others, because they may lie on LUKS or LVM, or in the namespace
+		// of a container. Nothing is frozen, so applications go on.
+		unix.Sync()
+	case q.Home == nil:
+		err = fmt.Errorf("the step %q has no place", q.Do)
+	case q.Do == stepRemember:
+		err = farcopy.WriteHome(q.Resource, q.Home)
+	case q.Do == stepList:
+		r.Listing, err = place.Look(ctx, os.Stderr)
+	case q.Do == stepDelete:
+		err = place.Release(ctx, q.Name, folder.SnapshotHolder(q.Name), os.Stderr)
+	case q.Do == stepStore:
+		r.Stored, err = a.store(ctx, q, place)
+	case q.Do == stepChoose:
+		err = a.choose(ctx, q, place)
+	case q.Do == stepClaim && a.job != nil:
+		err = a.claim(ctx, q.Resource)
+	case q.Do == stepWrite && a.job != nil:
+		r.Written, err = a.write(ctx, q)
+	case q.Do == stepLeave && a.job != nil:
+		err = a.leave(ctx, q.Resource)
+	default:
+		err = fmt.Errorf("the step %q is unknown", q.Do)
+	}
+	return err
+}
+
+func standingOf(resource string) (s standing) {
+	r, err := promoter.Look(resource)
+	if err != nil {
+		s.Down = err.Error()
+		return s
+	}
+	if s.Home, s.IsRepeated, err = farcopy.HomeOf(resource); err != nil {
+		s.Home, s.Unreadable = nil, err.Error()
+	}
+	if service, _ := servicefile.Read(resource); service != nil { // A damaged file starts nothing.
+		s.Service = service.Mode
+	}
+	s.IsPrimary, s.IsUnfinished = r.Info.Role == genl.RolePrimary, r.Restore().IsUnfinished()
+	s.HasDisks = slices.ContainsFunc(r.Devices, func(d control.Device) bool { return !d.Info.IntentionalDiskless })
+	s.IsFit = promoter.HasGoodDisks(r) && !slices.ContainsFunc(r.Devices, func(d control.Device) bool { return !d.Info.HasQuorum })
+	for _, c := range r.Connections {
+		if c.Info.State != genl.Connected {
+			continue
+		}
+		s.Connected = append(s.Connected, c.Net.Name)
+		if c.Info.Role == genl.RolePrimary {
+			s.Primaries = append(s.Primaries, c.Net.Name)
+			s.MayLag = s.MayLag || c.Net.WireProtocol != genl.ProtocolC
+		}
+	}
+	return s
+}
+
+// busyPatience is how long a snapshot waits for a backup that is under way.
+const busyPatience = 10 * time.Minute
+
+func (a *agent) store(ctx context.Context, q *request, place backup.Place) (backup.Result, error) {
+	o, err := a.Backup(q.Resource)
+	if err != nil {
+		return backup.Result{}, err
+	}
+	o.Place, o.Snapshot, o.IsUrgent, o.AnyDate = place, q.Name, true, true
+	o.FolderID, o.Anew, o.Scratch, o.ScratchLimit = q.Home.ID, q.Anew, q.Scratch, q.ScratchLimit
+	o.Progress = func(step backup.Step, done, total int64) { a.show(string(step), done, total) }
+	for began := time.Now(); ; time.Sleep(answerPeriod) {
+		r, err := backup.Run(ctx, o)
+		waited := time.Since(began)
+		if !errors.Is(err, backup.ErrBusy) || waited > busyPatience {
+			return r, err
+		}
+		a.show("waiting for another backup", int64(waited), int64(busyPatience))
+	}
+}

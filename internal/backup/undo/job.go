@@ -1,0 +1,225 @@
+package undo
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/urbd/urbd/internal/backup"
+	"github.com/urbd/urbd/internal/backup/farcopy"
+	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/cli/terminal"
+	"github.com/urbd/urbd/internal/release"
+	"github.com/urbd/urbd/internal/remote"
+)
+
+// A Job is one run of a command.
+type Job struct {
+	Resource string
+	Hosts    []string      // All nodes, as ssh knows them. This one is first.
+	Place    *backup.Place // It is nil unless the command line names one.
+	Anew     bool          // A folder that has vanished may be begun again.
+	Yes      bool          // The plan needs no confirmation.
+	DryRun   bool          // Nothing is changed.
+
+	Scratch      string // This and ScratchLimit are as in view.Options.
+	ScratchLimit int64
+
+	Progress func(step string, done, total int64) // The empty step clears what is shown.
+	In       io.Reader
+	Out, Err io.Writer
+
+	nodes  []*node          // This node, and those of its connected peers that have answered.
+	missed map[string]error // Why the other connected peers have not.
+
+	home       *farcopy.Home
+	isRepeated bool
+	listing    folder.Listing
+}
+
+// node is a host with what it has said at the last look.
+type node struct {
+	*remote.Session
+	standing
+}
+
+// ask returns when the step has ended.
+func (j *Job) ask(n *node, q request) (r reply, err error) {
+	defer j.Progress("", 0, 0)
+	q.Resource, q.Home, q.IsRepeated, q.Anew, q.Scratch, q.ScratchLimit = j.Resource, j.home, j.isRepeated, j.Anew, j.Scratch, j.ScratchLimit
+	for {
+		r = reply{}
+		if err := n.Ask(q, &r); err != nil || r.Busy == nil {
+			return r, err
+		}
+		j.Progress(r.Busy.What, r.Busy.Done, r.Busy.Total)
+		q = request{Do: stepAwait}
+	}
+}
+
+func (j *Job) do(n *node, s step, name string) error {
+	_, err := j.ask(n, request{Do: s, Name: name})
+	return err
+}
+
+func (j *Job) reach(host string) error {
+	session, err := remote.Open(host, remote.Undo, j.Err)
+	if err != nil {
+		return err
+	}
+	n := &node{Session: session}
+	r, err := j.ask(n, request{Do: stepLook})
+	if n.standing = r.Standing; err == nil && n.Down != "" {
+		err = fmt.Errorf("%s: %s", host, n.Down)
+	}
+	if err == nil && session.Level >= release.Level06 {
+		j.nodes = append(j.nodes, n)
+		return nil
+	}
+	if hasAnswered := session.Close() == nil; hasAnswered && session.Level < release.Level06 {
+		return fmt.Errorf("%s runs a release of urbd that knows no snapshots. Install %v there", host, release.Current)
+	}
+	return err
+}
+
+// begin reaches the nodes, and lists the place.
+func (j *Job) begin() error {
+	if err := j.reach(j.Hosts[0]); err != nil {
+		return err
+	}
+	j.missed = map[string]error{}
+	for _, host := range j.Hosts[1:] {
+		if slices.Contains(j.nodes[0].Connected, host) {
+			if err := j.reach(host); err != nil {
+				j.missed[host] = err
+			}
+		}
+	}
+	near := j.find(func(n *node) bool { return n.HasDisks }) // A node without a disk often has no way to the place.
+	if near == nil {
+		return j.noSender()
+	}
+	if err := j.findHome(near); err != nil {
+		return err
+	}
+	r, err := j.ask(near, request{Do: stepList})
+	if j.listing = r.Listing; err != nil {
+		return err
+	}
+	if j.home.ID != "" && j.listing.ID != j.home.ID && j.newest() == nil && !j.Anew {
+		return fmt.Errorf("%s: %w", j.home.Place, backup.ErrVanished)
+	}
+	if newest := j.newest(); newest != nil && !backup.IsNameOf(j.Resource, newest.Resource) {
+		return fmt.Errorf("%s: %w: it has the resource %q. Choose another place", j.home.Place, backup.ErrForeign, newest.Resource)
+	}
+	return nil
+}
+
+func (j *Job) close() {
+	for _, n := range j.nodes {
+		_ = n.Close() // Every step has had its answer.
+	}
+}
+
+func (j *Job) find(fits func(*node) bool) *node {
+	if i := slices.IndexFunc(j.nodes, fits); i >= 0 {
+		return j.nodes[i]
+	}
+	return nil
+}
+
+func (j *Job) newest() *folder.State {
+	if len(j.listing.States) == 0 {
+		return nil
+	}
+	return &j.listing.States[len(j.listing.States)-1]
+}
+
+// knownHome returns the place that the nodes know, or nil. A schedule counts first, and then the node near.
+func (j *Job) knownHome(near *node) (_ *farcopy.Home, isRepeated bool) {
+	all := slices.Concat([]*node{near}, j.nodes)
+	for _, wantsSchedule := range []bool{true, false} {
+		if i := slices.IndexFunc(all, func(n *node) bool { return n.Home != nil && n.IsRepeated == wantsSchedule }); i >= 0 {
+			return new(*all[i].Home), wantsSchedule
+		}
+	}
+	return nil, false
+}
+
+// findHome chooses the place, and writes it so that it means the same on every node. A folder without a host is that of near.
+func (j *Job) findHome(near *node) (err error) {
+	j.home, j.isRepeated = j.knownHome(near)
+	if j.home != nil {
+		known, err := backup.ParsePlace(j.home.Place)
+		if err != nil {
+			return err
+		}
+		if known.Host == "" {
+			known.Host, j.isRepeated = near.Host, false
+		}
+		j.home.Place = known.String()
+	}
+	switch {
+	case j.Place != nil:
+		named := *j.Place
+		if named.Host == "" {
+			named.Host = j.Hosts[0]
+			named.Path, err = filepath.Abs(named.Path)
+		}
+		if j.home == nil || j.home.Place != named.String() {
+			j.home, j.isRepeated = &farcopy.Home{Place: named.String()}, false
+		}
+	case near.Unreadable != "":
+		err = fmt.Errorf("%s: %s", near.Host, near.Unreadable)
+	case j.home == nil:
+		err = fmt.Errorf("%s has no repeated backup, and no place for snapshots yet. Name one, as in 'urbdadm snapshot %[1]s NAME --to vault:/var/backups/%[1]s'", j.Resource)
+	}
+	return err
+}
+
+// primaries returns the nodes that are Primary, all of which have to be in reach.
+func (j *Job) primaries() ([]*node, error) {
+	for _, n := range j.nodes {
+		for _, name := range n.Primaries {
+			if err := j.missed[name]; err != nil {
+				return nil, fmt.Errorf("the Primary has to take part: %w", err)
+			} else if j.find(func(n *node) bool { return n.Host == name }) == nil {
+				return nil, fmt.Errorf("this node is not connected to the Primary, %s. Run the command there", name)
+			}
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(j.nodes), func(n *node) bool { return !n.IsPrimary }), nil
+}
+
+// sender returns the node that stores the next state.
+func (j *Job) sender() (*node, error) {
+	hasSent := func(n *node) bool {
+		newest := j.newest()
+		return newest != nil && strings.EqualFold(strings.Split(newest.Node, ".")[0], strings.Split(n.Host, ".")[0])
+	}
+	hasFolder := func(n *node) bool { return strings.HasPrefix(j.home.Place, n.Host+":") }
+	for _, isPreferred := range []func(*node) bool{hasSent, hasFolder, func(*node) bool { return true }} {
+		if n := j.find(func(n *node) bool { return n.IsFit && !n.MayLag && isPreferred(n) }); n != nil {
+			return n, nil
+		}
+	}
+	if j.find(func(n *node) bool { return n.IsFit }) != nil {
+		return nil, errors.New("the Primary has no good disk, and under protocol A or B the other disks may lack its last writes. Make a node with a good disk Primary")
+	}
+	return nil, j.noSender()
+}
+
+func (j *Job) noSender() error {
+	reasons := []error{fmt.Errorf("no node in reach has good disks and quorum. 'urbdadm health %s' says why", j.Resource)}
+	for _, host := range j.Hosts {
+		reasons = append(reasons, j.missed[host])
+	}
+	return errors.Join(reasons...)
+}
+
+func (j *Job) warn(format string, args ...any) {
+	terminal.Labelled(j.Err, "warning", fmt.Sprintf(format, args...))
+}

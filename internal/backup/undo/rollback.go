@@ -1,0 +1,228 @@
+package undo
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/urbd/urbd/control/client"
+	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/backup"
+	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/restore"
+	"github.com/urbd/urbd/internal/proc/program"
+	"github.com/urbd/urbd/internal/prose"
+	"github.com/urbd/urbd/internal/remote"
+	"github.com/urbd/urbd/internal/service"
+	"github.com/urbd/urbd/internal/service/promoter"
+	"github.com/urbd/urbd/internal/service/servicefile"
+)
+
+// rollback is the plan of one.
+type rollback struct {
+	*Job
+	state  folder.State
+	writer *node // It is the Primary, or becomes that for a while.
+	sender *node // It is nil after an unfinished restore, whose data are not worth keeping.
+	undo   string
+}
+
+// Rollback gives the resource the data of a snapshot or another state, after showing the plan.
+func (j *Job) Rollback(word string) error {
+	defer j.close()
+	r := &rollback{Job: j}
+	if err := r.plan(word); err != nil {
+		return remote.Unchanged(err)
+	}
+	if r.show(word); j.DryRun {
+		return nil
+	}
+	if err := remote.Confirm(j.Yes, j.In, j.Out); err != nil {
+		return err
+	}
+	fmt.Fprintln(j.Out)
+	// An open state is not pruned by the backups that follow.
+	if err := j.do(r.writer, stepChoose, r.state.Name()); err != nil {
+		return remote.Unchanged(err)
+	}
+	if r.writer.Service != servicefile.Run {
+		return r.replaceData()
+	}
+	s := &service.Job{Resource: j.Resource, Out: j.Out, Err: j.Err}
+	for _, n := range j.nodes {
+		s.Hosts = append(s.Hosts, n.Host)
+	}
+	if r.sender == nil { // No node runs the service during a restore.
+		if err := r.replaceData(); err != nil {
+			return err
+		}
+		return s.SetMode(servicefile.Run)
+	}
+	// This leaves little to be stored while the service is stopped, and shows that the place takes a state.
+	if err := j.do(r.sender, stepStore, ""); err != nil {
+		return remote.Unchanged(err)
+	}
+	return s.WhileStopped("a rollback to "+word, r.replaceData)
+}
+
+func (r *rollback) plan(word string) (err error) {
+	if err := r.begin(); err != nil {
+		return err
+	}
+	if r.state, err = folder.Choose(r.listing.States, word); err != nil {
+		return fmt.Errorf("%s has no snapshot or state %.128q in %s. 'urbdadm snapshot %[1]s --list' shows the names", r.Resource, word, r.home.Place)
+	}
+	primaries, err := r.primaries()
+	if err == nil {
+		r.sender, err = r.Job.sender()
+	}
+	switch r.writer = r.sender; {
+	case err != nil:
+		return err
+	case len(primaries) > 1:
+		return fmt.Errorf("%s has two Primaries. Run 'urbdadm secondary %[1]s' on one of them", r.Resource)
+	case len(primaries) == 1:
+		r.writer = primaries[0]
+	}
+	if r.writer.Service == servicefile.Paused {
+		return fmt.Errorf("the service is paused. Run 'urbdadm service %s' with resume or stop first", r.Resource)
+	}
+	for _, host := range r.Hosts {
+		if err := r.missed[host]; err != nil && r.writer.Service == servicefile.Run {
+			return fmt.Errorf("the service has to stop on all nodes: %w", err)
+		}
+	}
+	if r.writer.IsUnfinished {
+		r.sender = nil
+		return nil
+	}
+	for number := 1; ; number++ {
+		r.undo = fmt.Sprint("before-rollback-", number)
+		if _, err := folder.Choose(r.listing.States, r.undo); err != nil {
+			return r.listing.CheckNewSnapshot(r.undo)
+		}
+	}
+}
+
+func (r *rollback) show(word string) {
+	fmt.Fprintf(r.Out, "Plan to roll %s back to %s, as of %s, from %s:\n\n", r.Resource, word, r.state.Time.UTC().Format(time.RFC3339), r.home.Place)
+	hasService := r.writer.Service == servicefile.Run
+	if r.sender == nil {
+		fmt.Fprintln(r.Out, "  The present data are a part of a restore that has not ended, and are not kept.")
+	} else {
+		if hasService {
+			fmt.Fprintln(r.Out, "  Stop the service.")
+		}
+		fmt.Fprintf(r.Out, "  Keep the present data as the snapshot %s.\n", r.undo)
+	}
+	fmt.Fprintf(r.Out, "  Write the blocks that differ, on %s and so on all nodes.\n", r.writer.Host)
+	if hasService {
+		fmt.Fprintln(r.Out, "  Start the service.")
+	}
+}
+
+// replaceData is called while no service runs. The volumes are taken first, so that the snapshot has all that is overwritten.
+func (r *rollback) replaceData() (err error) {
+	defer func() { err = errors.Join(err, r.do(r.writer, stepLeave, "")) }()
+	if err := r.do(r.writer, stepClaim, ""); err != nil {
+		return remote.Unchanged(err)
+	}
+	var kept reply
+	if r.sender != nil {
+		if kept, err = r.ask(r.sender, request{Do: stepStore, Name: r.undo}); err != nil {
+			return remote.Unchanged(err)
+		}
+		fmt.Fprintf(r.Out, "The present data are kept as the snapshot %s.\n", r.undo)
+	}
+	done, err := r.ask(r.writer, request{Do: stepWrite, Name: kept.Stored.Name})
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(r.Out, "%s now has the state %s. %s had to be written.\n", r.Resource, r.state.Name(), prose.Bytes(uint64(done.Written)))
+	if r.sender != nil {
+		from := ""
+		if r.Place != nil {
+			from = " --from " + remote.Quote(r.home.Place)
+		}
+		fmt.Fprintf(r.Out, "'urbdadm rollback %s %s%s' undoes that.\n", r.Resource, r.undo, from)
+	}
+	return nil
+}
+
+// The rest of this file is the side of the agent.
+
+func (a *agent) choose(ctx context.Context, q *request, place backup.Place) (err error) {
+	if a.resource, err = restore.FindResource(q.Resource, os.Stderr); err != nil {
+		return err
+	}
+	o, err := a.Backup(q.Resource)
+	if err != nil {
+		return err
+	}
+	job := &restore.Job{Place: place, Word: q.Name, To: a.resource, Name: q.Resource, Node: o.Node, Holder: restore.HolderFor(q.Resource, o.Node),
+		Progress: a.show, Stderr: os.Stderr}
+	if err := job.Choose(ctx); err != nil {
+		return err
+	}
+	if len(a.resource.Lacks(job.Volumes)) > 0 {
+		job.Close()
+		return fmt.Errorf("%s is smaller than the state. Grow it, or use 'urbdadm restore'", q.Resource)
+	}
+	a.job = job
+	return nil
+}
+
+func (a *agent) claim(ctx context.Context, resource string) error {
+	r, err := promoter.Look(resource)
+	if err != nil {
+		return err
+	}
+	if r.Info.Role != genl.RolePrimary {
+		if err := program.Run(ctx, a.Setup, "primary", resource); err != nil {
+			return err
+		}
+		a.isPromoted = true
+	}
+	if err := a.job.Open(ctx); err != nil {
+		return err
+	}
+	a.traffic, err = trafficOf(resource)
+	return err
+}
+
+// trafficOf returns a number that changes with each write to a resource of which this node is Primary.
+func trafficOf(resource string) (sectors uint64, _ error) {
+	running, err := client.ExamineNamed(resource)
+	for _, r := range running {
+		for _, d := range r.Devices {
+			sectors += d.Stats.Write
+		}
+	}
+	return sectors, err
+}
+
+func (a *agent) write(ctx context.Context, q *request) (int64, error) {
+	// Nothing keeps a further client from a socket before the restore has begun. If one has written, the volumes are read.
+	a.job.Base = func() string {
+		if now, err := trafficOf(q.Resource); err != nil || now != a.traffic {
+			return ""
+		}
+		return q.Name
+	}
+	err := a.job.Write(ctx)
+	return a.job.Written, err
+}
+
+func (a *agent) leave(ctx context.Context, resource string) error {
+	a.job.Close()
+	if a.job = nil; !a.isPromoted {
+		return nil
+	}
+	a.isPromoted = false
+	if s, _ := servicefile.Read(resource); s != nil && s.Mode == servicefile.Run && servicefile.ReadMove(resource) == nil {
+		return nil // The promoter is starting the service here.
+	}
+	return program.Run(ctx, a.Setup, "secondary", resource)
+}

@@ -1,0 +1,101 @@
+package undo
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/prose"
+	"github.com/urbd/urbd/internal/remote"
+)
+
+// Snapshot keeps the present data under a name.
+func (j *Job) Snapshot(name string) error {
+	defer j.close()
+	sender, primaries, err := j.planSnapshot(name)
+	if err != nil {
+		return remote.Unchanged(err)
+	}
+	if j.DryRun {
+		fmt.Fprintf(j.Out, "%s would store the snapshot %s of %s in %s.\n", sender.Host, name, j.Resource, j.home.Place)
+		return nil
+	}
+	for _, n := range primaries {
+		if err := j.do(n, stepFlush, ""); err != nil {
+			return remote.Unchanged(err)
+		}
+	}
+	r, err := j.ask(sender, request{Do: stepStore, Name: name})
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(j.Out, "%s: the snapshot %s is the state %s in %s.\n%s has read %s, and stored %s.\n",
+		j.Resource, name, r.Stored.Name, j.home.Place, sender.Host, prose.Bytes(uint64(r.Stored.Read)), prose.Bytes(uint64(max(r.Stored.Changed, 0))))
+	j.home.ID = r.Stored.FolderID
+	j.spreadHome()
+	return nil
+}
+
+func (j *Job) planSnapshot(name string) (sender *node, primaries []*node, err error) {
+	if err := j.begin(); err != nil {
+		return nil, nil, err
+	}
+	if scheduled := j.find(func(n *node) bool { return n.IsRepeated && n.Home != nil }); scheduled != nil && j.Place != nil && scheduled.Home.Place != j.Place.String() {
+		return nil, nil, fmt.Errorf("the snapshots of %s lie in the place of its repeated backup, %s. Leave out --to", j.Resource, scheduled.Home.Place)
+	}
+	if j.Anew && j.find(func(n *node) bool { return n.IsRepeated }) != nil {
+		return nil, nil, fmt.Errorf("the place belongs to the repeated backup. Add --anew to 'urbdadm backup %s --every' instead", j.Resource)
+	}
+	if err := j.listing.CheckNewSnapshot(name); err != nil {
+		return nil, nil, err
+	}
+	if primaries, err = j.primaries(); err != nil {
+		return nil, nil, err
+	}
+	sender, err = j.sender()
+	return sender, primaries, err
+}
+
+// spreadHome has the nodes remember the place, unless a schedule names it. A node that is missed now learns it with a later
+// snapshot, and meanwhile asks its peers.
+func (j *Job) spreadHome() {
+	if j.find(func(n *node) bool { return n.IsRepeated }) != nil {
+		return
+	}
+	if before := j.nodes[0].Home; before != nil && before.Place != j.home.Place {
+		fmt.Fprintf(j.Out, "From now on the name %s stands for that place. The earlier snapshots stay in %s.\n", j.Resource, before.Place)
+	}
+	for _, n := range j.nodes {
+		if err := j.do(n, stepRemember, ""); err != nil {
+			j.warn("A node does not remember the place: %v.", err)
+		}
+	}
+}
+
+// List returns the states of the place that are snapshots.
+func (j *Job) List() ([]folder.State, error) {
+	defer j.close()
+	err := j.begin()
+	return slices.DeleteFunc(j.listing.States, func(s folder.State) bool { return len(s.Snapshots()) == 0 }), err
+}
+
+// Delete leaves the state of a snapshot to the rule.
+func (j *Job) Delete(name string) error {
+	defer j.close()
+	if err := j.begin(); err != nil {
+		return remote.Unchanged(err)
+	}
+	s, err := folder.Choose(j.listing.States, name)
+	if err != nil || !slices.Contains(s.Snapshots(), name) {
+		return fmt.Errorf("%s has no snapshot %.128q in %s. 'urbdadm snapshot %[1]s --list' shows the names", j.Resource, name, j.home.Place)
+	}
+	if j.DryRun {
+		fmt.Fprintf(j.Out, "The snapshot %s of %s would be deleted.\n", name, j.Resource)
+		return nil
+	}
+	if err := j.do(j.find(func(n *node) bool { return n.HasDisks }), stepDelete, name); err != nil {
+		return err
+	}
+	fmt.Fprintf(j.Out, "The snapshot %s is deleted. Its state %s goes by the rule, at the next backup or with 'urbdadm backup %s --prune'.\n", name, s.Name(), j.Resource)
+	return nil
+}
