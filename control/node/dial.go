@@ -196,11 +196,12 @@ func (r *resource) dialParams(ctx context.Context, peer uint8, p *dialPlan) tcp.
 		tls = &ktls.Options{Keys: tlsKeys(net), Files: ktls.ConfigFiles, Peer: net.Name, Timeout: tenth(net.Timeout),
 			Met: func(m *ktls.Meeting) { r.noteHandshake(peer, m) }}
 	}
+	r.n.ownKey.Await(ctx)
 	return tcp.Params{
 		Paths:      p.paths,
 		ConnectInt: time.Duration(net.ConnectInt) * time.Second, PingTimeo: tenth(net.PingTimeo), SockCheckTimeo: tenth(net.SockCheckTimeo),
 		CramAlg: net.CRAMHMACAlg, Secret: net.SharedSecret, AnySecret: p.anySecret, Roams: p.roams, TLS: tls, Encryption: p.encryption(),
-		ExcusesSecret: r.knownPeers.ExcusesSecret(), Key: r.n.ownKey.Get(ctx), Memory: peerMemory{r, uint32(peer), net.Name}, Resource: r.name(),
+		ExcusesSecret: r.knownPeers.ExcusesSecret(), Key: r.n.ownKey.Latest, Memory: peerMemory{r, uint32(peer), net.Name}, Resource: r.name(),
 		NodeID: p.node, PeerNodeID: peer, Connections: p.connections,
 		MinVersion: 100, MaxVersion: 124, Features: wire.FeaturesOfUrbd, PrefersLevel101: r.prefersLevel101(p),
 		Sndbuf: int(net.SndbufSize), Rcvbuf: int(net.RcvbufSize),

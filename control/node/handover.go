@@ -24,7 +24,7 @@ const restPatience = 2 * time.Second
 // Prepare opens the ublk driver if an earlier daemon has left block devices. During an upgrade the new
 // daemon calls it while the old one still serves them, which shortens the pause.
 func (n *Node) Prepare(ctx context.Context) error {
-	n.ownKey.Get(ctx) // A first key is not stored while I/O waits.
+	n.ownKey.Await(ctx) // A first key is not stored while I/O waits.
 	files, err := filepath.Glob(kept.Udev.Path(n.cfg.RunDir, "*"))
 	if err != nil || len(files) == 0 {
 		return err

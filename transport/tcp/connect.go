@@ -2,6 +2,7 @@ package tcp
 
 import (
 	"context"
+	"crypto/ed25519"
 	"errors"
 	"fmt"
 	"io"
@@ -162,6 +163,8 @@ type attempt struct {
 	secret      []byte           // of the connection, once it is encrypted without certificates
 	ownTLS      [2]*ktls.Derived // data and control, if the Link is to encrypt them
 	lacksSecret bool             // the peer has a shared-secret, and we have none
+
+	key ed25519.PrivateKey // what Params.Key has returned for this handshake
 
 	dataEnds, controlEnds ktls.Ends // of the TLS handshakes, with certificates or without
 

@@ -25,6 +25,9 @@ var errSecretUnproved = fail(ErrAuthentication, "authentication: the peer has no
 
 // handshake agrees on a level and authenticates, on the data stream.
 func (a *attempt) handshake(ctx context.Context) (*Result, error) {
+	if a.p.Key != nil {
+		a.key = a.p.Key()
+	}
 	if a.p.TLS != nil {
 		if err := a.secure(ctx); err != nil {
 			return nil, err

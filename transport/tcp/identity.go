@@ -55,7 +55,7 @@ func (a *attempt) proof() *wire.Proof {
 	ours := &wire.Proof{Control: a.controlEnds.Ours, Resource: sha256.Sum256([]byte(a.p.Resource)),
 		Local: digestOf(a.path.Local), Remote: digestOf(a.path.Remote)}
 	copy(ours.Expected[:], a.p.knownKey())
-	if key := a.p.Key; key != nil {
+	if key := a.key; key != nil {
 		copy(ours.Key[:], key.Public().(ed25519.PublicKey))
 		copy(ours.Signature[:], ed25519.Sign(key, signedText(a.dataEnds.Ours)))
 	}

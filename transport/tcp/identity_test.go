@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/urbd/urbd/transport/ktls"
@@ -26,11 +27,11 @@ func (m *memory) Remember(key ed25519.PublicKey) bool {
 	return true
 }
 
-func keyOf(fill byte) ed25519.PrivateKey {
-	return ed25519.NewKeyFromSeed(bytes.Repeat([]byte{fill}, ed25519.SeedSize))
+func keyOf(fill byte) func() ed25519.PrivateKey {
+	return func() ed25519.PrivateKey { return ed25519.NewKeyFromSeed(bytes.Repeat([]byte{fill}, ed25519.SeedSize)) }
 }
 
-func publicKeyOf(fill byte) ed25519.PublicKey { return keyOf(fill).Public().(ed25519.PublicKey) }
+func publicKeyOf(fill byte) ed25519.PublicKey { return keyOf(fill)().Public().(ed25519.PublicKey) }
 
 func TestNodesRememberEachOther(t *testing.T) {
 	a, b := encrypting(t)
@@ -46,6 +47,29 @@ func TestNodesRememberEachOther(t *testing.T) {
 			t.Fatalf("they remember %x and %x", a.Memory.Known(), b.Memory.Known())
 		}
 	}
+}
+
+// After a boot the folder of the key may answer only when the node has long begun to dial.
+func TestKeyThatComesLateIsShown(t *testing.T) {
+	a, b := encrypting(t)
+	var wasRefused atomic.Bool
+	a.Memory, b.Trouble = &memory{publicKeyOf(2)}, func(err error) {
+		if errors.Is(err, ErrUnknownToPeer) {
+			wasRefused.Store(true)
+		}
+	}
+	b.Key = func() ed25519.PrivateKey {
+		if !wasRefused.Load() {
+			return nil
+		}
+		return keyOf(2)()
+	}
+	na, nb := pair(testContext(t), a, b, 0)
+	if na.err != nil || nb.err != nil {
+		t.Fatal(na.err, nb.err)
+	}
+	na.res.close()
+	nb.res.close()
 }
 
 func TestWhoIsTurnedAway(t *testing.T) {
@@ -124,7 +148,7 @@ func TestProofBelongsToOneConnection(t *testing.T) {
 	} {
 		a := &attempt{p: &Params{TLS: &ktls.Options{}, Resource: "r0", Memory: &memory{publicKeyOf(2)}},
 			path: path("127.0.0.1:7789", "127.0.0.2:7789"), dataEnds: ends(1, 2), controlEnds: ends(3, 4)}
-		peer := &attempt{p: &Params{TLS: &ktls.Options{}, Resource: "r0", Key: keyOf(2)},
+		peer := &attempt{p: &Params{TLS: &ktls.Options{}, Resource: "r0"}, key: keyOf(2)(),
 			path: path("127.0.0.2:7789", "127.0.0.1:7789"), dataEnds: ends(2, 1), controlEnds: ends(4, 3)}
 		c.change(peer)
 		if _, err := a.recognise(wire.HelloIn(wire.Hello{Proof: peer.proof()}.Packet()).Proof); !errors.Is(err, c.want) {

@@ -34,9 +34,9 @@ type Params struct {
 	ExcusesSecret bool
 
 	// These three say who the nodes are (identity.go).
-	Key      ed25519.PrivateKey // of this node; nil: it shows none
-	Memory   Memory             // nil: any machine is taken for the peer
-	Resource string             // its name on this node
+	Key      func() ed25519.PrivateKey // of this node, asked for each handshake; it must not wait; nil, or a nil key: it shows none
+	Memory   Memory                    // nil: any machine is taken for the peer
+	Resource string                    // its name on this node
 
 	TLS        *ktls.Options  // with certificates; nil: none
 	Encryption *Encryption    // without certificates; nil: in clear, unless there is TLS

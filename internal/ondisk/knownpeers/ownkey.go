@@ -39,26 +39,33 @@ type OwnKey struct {
 	looking context.Context // It is nil unless the files are being looked at, and ends when nobody is to wait for that.
 }
 
-// Get returns the key, and makes or restores its file if that is missing. It returns nil if no key can be kept.
-func (k *OwnKey) Get(ctx context.Context) ed25519.PrivateKey {
-	if k.Roots[kept.VarLib] == "" {
-		return nil
+// Await reads the key, and makes or restores its file if that is missing. If that takes long, it goes on after Await.
+func (k *OwnKey) Await(ctx context.Context) {
+	if _, looking := k.beginLook(); looking != nil {
+		select {
+		case <-looking.Done():
+		case <-ctx.Done():
+		}
 	}
+}
+
+// Latest returns the key without waiting, or nil if there is none so far. It also has the files looked at again, so a node
+// whose folder was slow, unreadable or not yet mounted has its key at a later call.
+func (k *OwnKey) Latest() ed25519.PrivateKey {
+	key, _ := k.beginLook()
+	return key
+}
+
+// beginLook returns the key that is known now, and the look that is under way. That is nil if the daemon has no folder.
+func (k *OwnKey) beginLook() (ed25519.PrivateKey, context.Context) {
 	k.mu.Lock()
-	if k.looking == nil {
+	defer k.mu.Unlock()
+	if k.looking == nil && k.Roots[kept.VarLib] != "" {
 		var end context.CancelFunc
 		k.looking, end = context.WithTimeout(context.Background(), patience)
 		go k.look(k.key, end)
 	}
-	looking := k.looking
-	k.mu.Unlock()
-	select {
-	case <-looking.Done():
-	case <-ctx.Done():
-	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.key
+	return k.key, k.looking
 }
 
 func (k *OwnKey) look(had ed25519.PrivateKey, end context.CancelFunc) {

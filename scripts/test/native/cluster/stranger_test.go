@@ -67,7 +67,13 @@ func TestStrangerIsRefused(t *testing.T) {
 			bootAfter(b, "mount --bind -o ro /var/lib/urbd /var/lib/urbd")
 			c.InSync()
 
-			bootAfter(b, "umount /var/lib/urbd; mv "+nodeKey+" /run/retired; rm "+knownPeers)
+			t.Log("A key that appears only some time after the boot, as on a folder that is mounted late, needs no command.")
+			bootAfter(b, "umount /var/lib/urbd; mv "+nodeKey+" "+nodeKey+".late")
+			awaitHealthSays(t, b, "remembers another key for this node")
+			b.Run("mv", nodeKey+".late", nodeKey)
+			c.InSync()
+
+			bootAfter(b, "mv "+nodeKey+" /run/retired; rm "+knownPeers)
 			isRefused("does not have the key")
 			awaitHealthSays(t, b, "remembers another key for this node")
 			a.Run("urbdadm", "accept-peer", r0+":beta")
