@@ -2,12 +2,15 @@ package promoter
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"sync"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
@@ -78,22 +81,41 @@ func (f *Fitness) checkKey(ctx context.Context, resource string, m servicefile.M
 	case GoodDisk(d) == "":
 		f.remark("The key file %s cannot be tried here, because this node has no UpToDate disk.", m.KeyFile)
 	default:
-		if err := tryKey(ctx, keyTrial{m.KeyFile, GoodDisk(d), info.ModTime().UnixNano(), info.Size()}); err != nil {
+		if err := tryKey(ctx, keyTrial{m.KeyFile, GoodDisk(d), info.ModTime().UnixNano(), info.Size(), headerDigest(GoodDisk(d))}); err != nil {
 			f.object("the key file %s does not open LUKS on volume %d: %v. Copy the right key there, or run 'cryptsetup luksFormat' on a volume that is new", m.KeyFile, m.Volume, err)
 		}
 	}
 }
 
-// A keyTrial is one version of a key file, and the disk for which it is meant.
+// A keyTrial is one version of a key file, and one version of the header on the disk for which it is meant.
 type keyTrial struct {
 	file, disk    string
 	changed, size int64
+	header        [sha256.Size]byte
+}
+
+// headerDigest changes whenever a key is added to a volume or removed from it. The first block has the key slots of LUKS1,
+// and the checksum of the whole header of LUKS2. If it cannot be read, the trial says why.
+func headerDigest(disk string) (digest [sha256.Size]byte) {
+	f, err := os.Open(disk)
+	if err != nil {
+		return digest
+	}
+	defer f.Close()
+	// The daemon writes past the page cache, so nothing shall stay there. Both calls are only advice.
+	_ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_RANDOM)
+	defer func() { _ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED) }()
+	block := make([]byte, 4096)
+	if _, err := f.ReadAt(block, 0); err != nil {
+		return digest
+	}
+	return sha256.Sum256(block)
 }
 
 // keyTrials has a func() error for each keyTrial. A trial may take seconds and a GiB of memory, so its result is kept.
 var keyTrials sync.Map
 
-// failedTrialLifetime is how soon a promoter notices that a key has been added to the volume.
+// failedTrialLifetime is how soon a trial is repeated that may have failed by chance, as for lack of memory.
 const failedTrialLifetime = time.Minute
 
 // tryKey reads the header on the lower disk, because a Secondary's volume cannot be opened.
