@@ -69,10 +69,11 @@ func (c *claim) secret() volume.Volume {
 	return *must(c.api.ReadVolumes(c.t.Context(), c.id))[0]
 }
 
-func (c *claim) staging() string { return "/run/kubelet/" + c.id + "/staging" }
-func (c *claim) target() string  { return "/run/kubelet/" + c.id + "/target" }
+func (c *claim) staging() string { return kubeletDir + "/" + c.id + "/staging" }
+func (c *claim) target() string  { return kubeletDir + "/" + c.id + "/target" }
 
 func (c *claim) stage(ctx context.Context, n *siteNode) error {
+	check(c.t, os.MkdirAll(n.Root(filepath.Dir(c.staging())), 0o750))
 	_, err := n.NodeStageVolume(ctx, &csi.NodeStageVolumeRequest{VolumeId: c.id, StagingTargetPath: c.staging(), VolumeCapability: c.use})
 	return err
 }

@@ -2,7 +2,7 @@ package main
 
 import (
 	"context"
-	"path/filepath"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -17,7 +17,13 @@ import (
 func TestSanity(t *testing.T) {
 	s := newSite(t, time.Hour)
 	config := sanity.NewTestConfig()
-	config.StagingPath, config.TargetPath = filepath.Join(s.dir, "staging"), filepath.Join(s.dir, "target")
+	config.StagingPath, config.TargetPath = kubeletDir+"/staging", kubeletDir+"/target"
+	config.CreateStagingDir = func(path string) (string, error) { return path, os.MkdirAll(s.nodes[0].Root(path), 0o750) }
+	config.RemoveStagingPath = func(path string) error { return os.RemoveAll(s.nodes[0].Root(path)) }
+	config.CreateTargetDir, config.RemoveTargetPath = config.CreateStagingDir, config.RemoveStagingPath
+	config.CheckPath = func(path string) (sanity.PathKind, error) {
+		return sanity.CheckPath(s.nodes[0].Root(path), &sanity.TestConfig{})
+	}
 	config.TestVolumeSize, config.TestVolumeExpandSize, config.IdempotentCount = 16*mib, 304*mib, 2
 	// The suite gets its connections from us. When it dials, it waits in vain for one that is ready before its first look.
 	suite := sanity.GinkgoTest(&config)

@@ -37,6 +37,7 @@ import (
 
 const (
 	helperPath = "cmd/urbd-csi/testdata/nbd-helper" // From the top of the tree.
+	kubeletDir = "/run/kubelet"
 	patience   = 4 * time.Minute
 	mib        = 1 << 20
 )
@@ -86,7 +87,7 @@ func certify(t testing.TB, dir string, names ...string) {
 	}
 }
 
-// A site is real daemons and agents on three nodes, and a controller in this process.
+// A site is real daemons and agents on three nodes or more, and a controller in this process.
 type site struct {
 	t              testing.TB
 	dir            string
@@ -108,14 +109,15 @@ type siteNode struct {
 // kubeName differs from the host name, as it does in most clouds.
 func (n *siteNode) kubeName() string { return n.Name + ".example" }
 
-func newSite(t testing.TB, rebuildAfter time.Duration) *site {
-	names := []string{"alpha", "beta", "gamma"}
+func newSite(t testing.TB, rebuildAfter time.Duration, moreNodes ...string) *site {
+	names := append([]string{"alpha", "beta", "gamma"}, moreNodes...)
 	c := native.New(t, native.Options{Nodes: names, Diskless: names, Down: true, DiskMB: 1, LastingVotes: true})
 	check(t, c.AddAddress("10.77.0.200"))
 	s := &site{t: t, lab: c.Lab, dir: must(os.MkdirTemp("/var/lib", "csi")), api: &memoryCluster{secrets: map[int]volume.Volume{}, claims: map[string]controller.Claim{}}}
 	certify(t, s.dir, link.AgentName, link.ControllerName)
 	for _, node := range c.Nodes {
 		node.Shell("mkdir /run/etc; cp -a /etc/alternatives /etc/mke2fs.conf /run/etc; mount --bind /run/etc /etc")
+		node.Shell("mkdir " + kubeletDir + "; mount -t tmpfs --make-shared kubelet " + kubeletDir)
 		n := &siteNode{Node: node, NodeClient: csi.NewNodeClient(s.dial(node.Name)), site: s}
 		n.startAgent()
 		s.nodes = append(s.nodes, n)
@@ -181,7 +183,7 @@ type onlyOnce struct{}
 
 func (n *siteNode) startAgent() {
 	n.agent = n.Start("agent", must(os.Executable()), "agent", "--node", n.kubeName(), "--csi-socket", n.site.socket(n.Name), "--reserve-percent", "0",
-		"--tls-dir", filepath.Join(n.site.dir, link.AgentName), "--nbd-helper", must(filepath.Abs(helperPath)))
+		"--kubelet-dir", kubeletDir, "--tls-dir", filepath.Join(n.site.dir, link.AgentName), "--nbd-helper", must(filepath.Abs(helperPath)))
 }
 
 func (s *site) health() string {

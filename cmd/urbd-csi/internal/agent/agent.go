@@ -1,6 +1,6 @@
 // Package agent is the driver's part on each node. It has no token for the API server, and needs none.
 //
-//	kubelet ----CSI----> node.go, mounts.go   promotes, mounts and grows
+//	kubelet ----CSI----> node.go, mounts.go   promotes, mounts and grows, at the paths that paths.go allows
 //	controller --link--> members.go           records, disks, the one mkfs, and removal
 //	                     report.go            what the node has
 //	by itself            upkeep.go            brings resources up after a boot

@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 
 	"github.com/moby/sys/mountinfo"
 
@@ -112,6 +113,28 @@ func (a *Agent) unmount(path string) error {
 			return err
 		}
 	}
+}
+
+// checkFileSystem mends what a crash has left, and refuses a file system with worse damage. XFS does both when it is mounted.
+func checkFileSystem(ctx context.Context, v *volume.Volume, device string) error {
+	if v.FS != "ext4" || isMounted(device) {
+		return nil
+	}
+	const hasMended = 1 | 2 // These bits of the exit code are no failure.
+	err := program.Run(ctx, "e2fsck", "-p", device)
+	if exit, hasRun := errors.AsType[*exec.ExitError](err); err == nil || hasRun && exit.ExitCode()&^hasMended == 0 {
+		return nil
+	}
+	return fmt.Errorf("the file system of %s (/dev/drbd%d) is not mounted, because %w. See 'Repair a file system' in urbd's manual", v.ID, v.Minor(), err)
+}
+
+// isMounted also finds a mount that only another container has.
+func isMounted(device string) bool {
+	f, err := os.OpenFile(device, os.O_RDONLY|os.O_EXCL, 0)
+	if err == nil {
+		_ = f.Close() // Nothing was written.
+	}
+	return errors.Is(err, syscall.EBUSY)
 }
 
 // growFileSystem lets a mounted file system fill its device.

@@ -96,6 +96,9 @@ func (a *Agent) whenStaged(ctx context.Context, id, path string, use *csi.Volume
 	if err := request.CheckUse(v, use); err != nil {
 		return status.Error(codes.FailedPrecondition, err.Error())
 	}
+	if err := a.checkShared(path); err != nil {
+		return err
+	}
 	waiting, cancel := context.WithTimeout(ctx, stagePatience)
 	defer cancel()
 	var result error
@@ -126,7 +129,7 @@ func (a *Agent) becomePrimary(ctx context.Context, v *volume.Volume, path string
 	if m, err := mountAt(path); err != nil {
 		return err
 	} else if m != nil {
-		if err := errors.Join(a.unmount(path), a.release(ctx, v.ID)); err != nil {
+		if err := errors.Join(a.dropMount(path), a.release(ctx, v.ID)); err != nil {
 			return err
 		}
 	}
@@ -148,15 +151,19 @@ func (a *Agent) mountStaging(ctx context.Context, v *volume.Volume, path string,
 	}
 	device, err := a.device(ctx, v.ID)
 	if err == nil {
-		err = os.MkdirAll(path, 0o750)
+		err = cmp.Or(makeMountPoint(path, false), checkFileSystem(ctx, v, device))
+	}
+	options := how.MountFlags
+	if v.FS == "xfs" { // A restored copy has the UUID of its original.
+		options = append(slices.Clip(options), "nouuid")
 	}
 	if err == nil {
-		err = a.mounter.Mount(device, path, v.FS, how.MountFlags)
+		err = a.mounter.Mount(device, path, v.FS, options)
 	}
 	if err != nil {
 		return errors.Join(err, a.release(ctx, v.ID))
 	}
-	if m, _ := mountAt(path); m != nil && v.Size > v.FirstSize { // NodeExpandVolume tries again, and tells the claim.
+	if m, _ := mountAt(path); m != nil { // NodeExpandVolume tries again, and tells the claim.
 		if err := growFileSystem(ctx, m); err != nil {
 			a.log.Warn().Str("volume", v.ID).Err(err).Msg("the file system keeps its size for now")
 		}
@@ -174,7 +181,7 @@ func (a NodeService) NodeUnstageVolume(ctx context.Context, q *csi.NodeUnstageVo
 		return &csi.NodeUnstageVolumeResponse{}, request.Later(err)
 	}
 	return &csi.NodeUnstageVolumeResponse{}, a.locked(ctx, q.VolumeId, func() error {
-		if err := a.unmount(q.StagingTargetPath); err != nil || held(q.VolumeId) == nil {
+		if err := a.dropMount(q.StagingTargetPath); err != nil || held(q.VolumeId) == nil {
 			return err
 		}
 		return a.release(ctx, q.VolumeId)
@@ -187,22 +194,34 @@ func (a NodeService) NodePublishVolume(ctx context.Context, q *csi.NodePublishVo
 	if err := cmp.Or(request.Needs("volume id", q.VolumeId), request.NeedsPath(q.TargetPath), request.CheckCapability(q.VolumeCapability), request.NeedsPath(q.StagingTargetPath)); err != nil {
 		return nil, err
 	}
+	if isReadOnly(q) && q.VolumeCapability.GetBlock() != nil {
+		return nil, status.Error(codes.InvalidArgument, "a raw device takes writes also where it is mounted read-only. Leave readOnly out of the pod's volume")
+	}
+	if _, err := readyRecord(q.VolumeId); err != nil {
+		return nil, err
+	}
+	if err := a.checkShared(q.TargetPath); err != nil {
+		return nil, err
+	}
 	return &csi.NodePublishVolumeResponse{}, a.whenStaged(ctx, q.VolumeId, q.StagingTargetPath, q.VolumeCapability, func() error {
 		return a.locked(ctx, q.TargetPath, func() error { return a.publish(ctx, q) })
 	})
 }
 
+func isReadOnly(q *csi.NodePublishVolumeRequest) bool {
+	return q.Readonly || q.VolumeCapability.AccessMode.Mode == csi.VolumeCapability_AccessMode_SINGLE_NODE_READER_ONLY
+}
+
 func (a *Agent) publish(ctx context.Context, q *csi.NodePublishVolumeRequest) error {
 	options := []string{"bind"}
-	isReadOnly := q.Readonly || q.VolumeCapability.AccessMode.Mode == csi.VolumeCapability_AccessMode_SINGLE_NODE_READER_ONLY
-	if isReadOnly {
+	if isReadOnly(q) {
 		options = append(options, "ro")
 	}
 	m, err := mountAt(q.TargetPath)
 	switch {
 	case err != nil:
 		return err
-	case m != nil && isReadOnly && !slices.Contains(strings.Split(m.Options, ","), "ro"):
+	case m != nil && isReadOnly(q) && !slices.Contains(strings.Split(m.Options, ","), "ro"):
 		if err := a.unmount(q.TargetPath); err != nil { // A bind is made read-only in a second step, which has not come.
 			return err
 		}
@@ -216,9 +235,9 @@ func (a *Agent) publish(ctx context.Context, q *csi.NodePublishVolumeRequest) er
 	}
 	source := q.StagingTargetPath
 	if q.VolumeCapability.GetBlock() == nil {
-		err = os.MkdirAll(q.TargetPath, 0o750)
+		err = makeMountPoint(q.TargetPath, false)
 	} else if source, err = a.device(ctx, q.VolumeId); err == nil {
-		err = makeMountFile(q.TargetPath)
+		err = makeMountPoint(q.TargetPath, true)
 	}
 	if err != nil {
 		return err
@@ -248,17 +267,6 @@ func (a *Agent) refuseSecondPod(ctx context.Context, id, stagingPath string) err
 	return err
 }
 
-func makeMountFile(path string) error {
-	if err := os.MkdirAll(filepath.Dir(path), 0o750); err != nil {
-		return err
-	}
-	f, err := os.OpenFile(path, os.O_CREATE, 0o600)
-	if err != nil {
-		return err
-	}
-	return f.Close()
-}
-
 // NodeUnpublishVolume undoes NodePublishVolume.
 func (a NodeService) NodeUnpublishVolume(ctx context.Context, q *csi.NodeUnpublishVolumeRequest) (*csi.NodeUnpublishVolumeResponse, error) {
 	if err := cmp.Or(request.Needs("volume id", q.VolumeId), request.NeedsPath(q.TargetPath)); err != nil {
@@ -269,13 +277,7 @@ func (a NodeService) NodeUnpublishVolume(ctx context.Context, q *csi.NodeUnpubli
 		if m, err = mountAt(q.TargetPath); err != nil {
 			return err
 		}
-		if err := a.unmount(q.TargetPath); err != nil {
-			return err
-		}
-		if err := os.Remove(q.TargetPath); !errors.Is(err, os.ErrNotExist) {
-			return err
-		}
-		return nil
+		return a.dropMount(q.TargetPath)
 	})
 	if err == nil && m != nil && (m.FSType == "ext4" || m.FSType == "xfs") && volume.IsID(q.VolumeId) {
 		if err := a.unstageIfUnused(ctx, q.VolumeId, m.Source); err != nil {

@@ -122,7 +122,7 @@ func (a *Agent) unmountAll(device string) error {
 	paths, err := mountsOf(device)
 	for _, path := range slices.Backward(paths) {
 		if strings.HasPrefix(path, a.KubeletDir+"/") {
-			err = errors.Join(err, a.unmount(path))
+			err = errors.Join(err, a.dropMount(path))
 		}
 	}
 	return err
@@ -147,7 +147,7 @@ func (a *Agent) unstageIfUnused(ctx context.Context, id, device string) error {
 		if err != nil || len(paths) != 1 || !hasQuorum(id) {
 			return err
 		}
-		if err := a.unmount(paths[0]); err != nil {
+		if err := a.dropMount(paths[0]); err != nil {
 			return err
 		}
 		return a.release(ctx, id)
