@@ -75,7 +75,7 @@ func (a *Agent) record(v *volume.Volume, c *volume.Copy) error {
 			}
 		}
 	}
-	return records.Write(recordOf(v.ID), v)
+	return records.Write(volume.RecordOf(v.ID), v)
 }
 
 // format is the only place that runs mkfs. It leaves all disks equal, and no Primary.
@@ -161,7 +161,7 @@ func (a *Agent) remove(ctx context.Context, v *volume.Volume, c *volume.Copy) er
 	if err := a.removeDisk(ctx, v); err != nil {
 		return err
 	}
-	return removeFile(recordOf(v.ID))
+	return removeFile(volume.RecordOf(v.ID))
 }
 
 // destroy removes the resource from this node. At the end of a volume each member tells the witness, because the last of

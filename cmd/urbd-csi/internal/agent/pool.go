@@ -20,7 +20,6 @@ import (
 
 var records = stored.Kind{Next: "The controller writes it again while the other nodes have the volume", IsIndented: true, IsPrivate: true}
 
-func recordOf(id string) string { return volume.Pool + "/" + id + ".json" }
 func configOf(id string) string { return resourceDir + "/" + id + ".res" }
 
 // heldIDs returns the volumes that have a file in the pool.
@@ -38,8 +37,8 @@ func heldIDs() (ids []string, err error) {
 // as one that is there.
 func held(id string) *volume.Copy {
 	c := &volume.Copy{Record: &volume.Volume{}}
-	recordErr := records.Read(recordOf(id), c.Record)
-	if recordErr != nil || c.Record.ID != id || c.Record.Check() != nil {
+	recordErr := records.Read(volume.RecordOf(id), c.Record)
+	if recordErr != nil || c.Record.ID != id || c.Record.Check() != nil || c.Record.Phase == volume.Deleting { // No agent stores that phase.
 		c.Record = nil
 	}
 	var disk unix.Stat_t

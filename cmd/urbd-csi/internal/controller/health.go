@@ -30,6 +30,11 @@ func (c *Controller) PrintHealth(ctx context.Context, out io.Writer) (worst heal
 	for _, v := range all {
 		level, text := decide.Condition(v, w)
 		say(level, titleOf(v, w, claims[v.ID]), text)
+		for _, node := range w.Holders(v.ID) {
+			if w.IsForeign(v, node) && w.Overtaken(v) == nil {
+				say(health.Warning, "node "+node, "Its "+volume.RecordOf(v.ID)+" is not from the controller, and is ignored. Find out who has written it, and remove it.")
+			}
+		}
 		if i := slices.IndexFunc(v.Members, func(m volume.Member) bool { return w.Copy(m.Node, v.ID) != nil }); i >= 0 && level != health.OK && v.Phase == volume.Ready {
 			c.printDetails(ctx, out, w[v.Members[i].Node], v.ID)
 		}

@@ -31,7 +31,7 @@ func (c *Controller) load(ctx context.Context, id string, mayAdopt bool) (*volum
 		adopted := *r
 		newer = &adopted
 	case len(w.Holders(id)) > 0:
-		return nil, nil, fmt.Errorf("%s has files on %s, but no Secret and no record. Bring back another of its nodes", id, w.Holders(id)[0])
+		return nil, nil, fmt.Errorf("%s has files on %s, but no Secret, and no two nodes have the same record of it. Bring back its other nodes, or remove the records that are wrong", id, w.Holders(id)[0])
 	}
 	if newer == nil {
 		return v, w, nil

@@ -75,8 +75,7 @@ func Next(v *volume.Volume, w World, all []*volume.Volume, wishes Wishes, overdu
 	case w.Dispute(v) != "":
 		return Step{}
 	case v.Phase == volume.Creating:
-		isSilent := func(n *Node) bool { return n.Topology != "" && n.Report == nil }
-		if !overdue.Creation || !w.IsUnused(v) || slices.ContainsFunc(w.Sorted(), isSilent) {
+		if !overdue.Creation || !w.IsUnused(v) || w.hasSilentAgent() {
 			return Step{}
 		}
 		next := v.Next()
@@ -84,7 +83,7 @@ func Next(v *volume.Volume, w World, all []*volume.Volume, wishes Wishes, overdu
 		return Step{Action: Store, Volume: next}
 	}
 	p := &placement{v: v, w: w, all: all, wishes: wishes}
-	for _, decide := range []func(Overdue) Step{p.follow, p.replace, p.changeWitness, p.converge, p.clean, p.complete} {
+	for _, decide := range []func(Overdue) Step{p.follow, p.replace, p.changeWitness, p.converge, p.complete, p.clean} {
 		if step := decide(overdue); step.Action != Nothing {
 			return step
 		}
@@ -93,15 +92,17 @@ func Next(v *volume.Volume, w World, all []*volume.Volume, wishes Wishes, overdu
 }
 
 func nextOfDeletion(v *volume.Volume, w World) Step {
-	holders := w.Holders(v.ID)
-	if i := slices.IndexFunc(holders, func(name string) bool { return w.Copy(name, v.ID).IsPrimary }); i >= 0 {
+	holders, known := w.Holders(v.ID), slices.Concat(v.Members, v.Former)
+	isKnown := func(name string) bool { return len(without(known, name)) < len(known) }
+	// A stranger comes last, so that it cannot hold the others up.
+	slices.SortStableFunc(holders, func(a, b string) int { return int(count(isKnown(b)) - count(isKnown(a))) })
+	if i := slices.IndexFunc(holders, func(name string) bool { return isKnown(name) && w.Copy(name, v.ID).IsPrimary }); i >= 0 {
 		return Step{Action: Remove, Node: holders[i]} // It refuses if a pod has the volume, and then the others stay too.
 	}
 	if i := slices.IndexFunc(holders, w.Serves); i >= 0 {
 		return Step{Action: Remove, Node: holders[i]}
 	}
-	isAwaited := func(m volume.Member) bool { return w[m.Node] != nil && !w.Answers(m.Node) }
-	if len(holders) > 0 || slices.ContainsFunc(slices.Concat(v.Members, v.Former), isAwaited) {
+	if len(holders) > 0 || slices.ContainsFunc(known, w.isSilent) {
 		return Step{}
 	}
 	return Step{Action: Forget}
@@ -254,7 +255,7 @@ func (p *placement) clean(Overdue) Step {
 	}
 	for _, name := range w.Holders(v.ID) {
 		switch m := v.Member(name); {
-		case m == nil && w.Serves(name):
+		case m == nil && w.Serves(name) && !w.IsForeign(v, name):
 			return Step{Action: Remove, Node: name}
 		case m != nil && !m.Disk && w.Copy(name, v.ID).DiskSize > 0:
 			return Step{Action: Trim, Node: name}

@@ -1,7 +1,8 @@
 // Package decide has the controller's decisions. They are functions of what the Secrets want and the agents report, with
 // no I/O and no clock of their own.
 //
-//	world.go      which record counts, and who is away
+//	world.go      the nodes, and who is away
+//	records.go    which record counts
 //	place.go      the number and the members of a new volume
 //	failover.go   which nodes may run a pod, and which have lost their volume
 //	repair.go     what is rebuilt, cleaned and forgotten
@@ -73,16 +74,6 @@ func (w World) Holders(id string) (names []string) {
 	return names
 }
 
-// Recorded returns the newest record that a node has of a volume, or nil.
-func (w World) Recorded(id string) (newest *volume.Volume) {
-	for _, name := range w.Holders(id) {
-		if r := w.Copy(name, id).Record; r != nil && (newest == nil || r.IsNewer(newest)) {
-			newest = r
-		}
-	}
-	return newest
-}
-
 // Unowned returns the ids of the volumes that a node has and that are not among those with a Secret.
 func (w World) Unowned(known []*volume.Volume) []string {
 	ids := map[string]bool{}
@@ -97,30 +88,6 @@ func (w World) Unowned(known []*volume.Volume) []string {
 		delete(ids, v.ID)
 	}
 	return slices.Sorted(maps.Keys(ids))
-}
-
-// Overtaken returns the record that has to take the place of a Secret which is older than the nodes' word, or nil.
-func (w World) Overtaken(v *volume.Volume) *volume.Volume {
-	r := w.Recorded(v.ID)
-	if r == nil || r.Number != v.Number || !r.IsNewer(v) || v.Phase == volume.Deleting {
-		return nil
-	}
-	newer := *r
-	newer.Version = v.Version
-	return &newer
-}
-
-// Dispute says how a Secret disagrees with the nodes in a way that no generation settles, or returns "".
-func (w World) Dispute(v *volume.Volume) string {
-	if v.Check() != nil {
-		return "Its Secret is damaged, and no node has a record of it. Bring its nodes back, or delete the Secret."
-	}
-	for _, n := range w.Sorted() {
-		if c := w.Copy(n.Name, v.ID); c != nil && c.Record != nil && c.Record.Number != v.Number {
-			return "Its Secret has another number than the record on " + n.Name + ", so nothing is changed. Delete the Secret, which is then made anew from the nodes."
-		}
-	}
-	return ""
 }
 
 // Primary returns a node that is known to have a volume staged, or "".

@@ -43,7 +43,7 @@ func (p Phase) rank() int { return slices.Index([]Phase{Creating, Ready, Deletin
 type Volume struct {
 	ID     string `json:"id"` // It is also the name of the resource.
 	Number int    `json:"number"`
-	// Generation grows with each change. The highest one counts, wherever it is found.
+	// Generation grows with each change. The highest one counts, if the controller has made it.
 	Generation uint64 `json:"generation"`
 	Phase      Phase  `json:"phase"`
 	Claim      string `json:"claim,omitempty"` // NAMESPACE/NAME of the claim for which it was made.
@@ -97,6 +97,9 @@ func IDFor(name string) string {
 
 // DiskOf returns the path of a volume's disk, which is the same on all nodes.
 func DiskOf(id string) string { return Pool + "/" + id + ".img" }
+
+// RecordOf returns the path of a volume's record on a node.
+func RecordOf(id string) string { return Pool + "/" + id + ".json" }
 
 // Minor is that of the block device.
 func (v *Volume) Minor() int { return 1000 + v.Number }

@@ -1,0 +1,134 @@
+package decide
+
+import (
+	"reflect"
+	"slices"
+
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
+)
+
+// The nodes' records stand in for a Secret that is lost or old. But root on a node can write any record there. So a record
+// counts only if two of its members have the very same one, which only the controller brings about. The last node that has
+// anything of a volume is believed alone, because no other node's data are at stake.
+
+// farthestGeneration bounds how far a node's record can push the Secret's generation, which must never wrap.
+const farthestGeneration = 1 << 32
+
+func (w World) record(node, id string) *volume.Volume {
+	if c := w.Copy(node, id); c != nil {
+		return c.Record
+	}
+	return nil
+}
+
+// vouchers returns those of some members that have this very record.
+func (w World) vouchers(r *volume.Volume, members []volume.Member) (nodes []string) {
+	for _, m := range members {
+		if reflect.DeepEqual(w.record(m.Node, r.ID), r) && !slices.Contains(nodes, m.Node) {
+			nodes = append(nodes, m.Node)
+		}
+	}
+	return nodes
+}
+
+// isSilent reports whether a member may have something that its agent has not told.
+func (w World) isSilent(m volume.Member) bool { return w[m.Node] != nil && !w.Answers(m.Node) }
+
+// hasSilentAgent reports whether any node may have something that is not known.
+func (w World) hasSilentAgent() bool {
+	return slices.ContainsFunc(w.Sorted(), func(n *Node) bool { return n.Topology != "" && n.Report == nil })
+}
+
+// Recorded returns the newest record of a volume that counts, or nil.
+func (w World) Recorded(id string) (newest *volume.Volume) {
+	holders := slices.DeleteFunc(w.Holders(id), func(node string) bool { return w.record(node, id) == nil })
+	needed := 2
+	if len(holders) == 1 && !w.hasSilentAgent() {
+		needed = 1
+	}
+	for _, node := range holders {
+		r := w.record(node, id)
+		isPossible := r.Phase != volume.Deleting // No agent stores that phase.
+		if isPossible && (newest == nil || r.IsNewer(newest)) && len(w.vouchers(r, r.Members)) >= needed {
+			newest = r
+		}
+	}
+	return newest
+}
+
+// ahead returns the members whose records are newer than the Secret.
+func (w World) ahead(v *volume.Volume) (nodes []string) {
+	for _, m := range v.Members {
+		if r := w.record(m.Node, v.ID); r != nil && r.IsNewer(v) && r.Generation-v.Generation < farthestGeneration {
+			nodes = append(nodes, m.Node)
+		}
+	}
+	return nodes
+}
+
+// Overtaken returns what has to take the place of a Secret which is older than the nodes' word, or nil.
+func (w World) Overtaken(v *volume.Volume) *volume.Volume {
+	if v.Phase == volume.Deleting {
+		return nil
+	}
+	if r := w.Recorded(v.ID); r != nil && r.Number == v.Number && r.IsNewer(v) && w.succeeds(r, v) {
+		newer := *r
+		newer.Version = v.Version
+		return &newer
+	}
+	// A record that stays alone although all nodes have been heard is forged, or was told to only one node before etcd
+	// was restored. The Secret gets a later generation, so that this node takes requests again.
+	ahead := w.ahead(v)
+	if len(ahead) != 1 {
+		return nil
+	}
+	lone := w.record(ahead[0], v.ID)
+	if lone.Number != v.Number || slices.ContainsFunc(slices.Concat(v.Members, lone.Members), w.isSilent) {
+		return nil
+	}
+	next := v.Next()
+	next.Generation = lone.Generation + 1
+	if lone.Phase == volume.Ready && slices.Equal(lone.Members, v.Members) { // In doubt it is never formatted again.
+		next.Phase = volume.Ready
+	}
+	return next
+}
+
+// succeeds reports whether the members of a Secret bear a later record out: one of them has it, or all have left the volume.
+func (w World) succeeds(r, v *volume.Volume) bool {
+	mayStay := func(m volume.Member) bool { return w.isSilent(m) || w.record(m.Node, v.ID) != nil }
+	haveLeft := !slices.ContainsFunc(v.Members, mayStay) && len(w.vouchers(r, r.Members)) > 1
+	return v.Check() != nil || haveLeft || len(w.vouchers(r, v.Members)) > 0
+}
+
+// Dispute says how a Secret disagrees with the nodes in a way that no generation settles, or returns "".
+func (w World) Dispute(v *volume.Volume) string {
+	const remake = "Delete the Secret, which is then made anew from the nodes."
+	if v.Check() != nil {
+		return "Its Secret is damaged, and no two nodes have the same record of it. Bring its nodes back, or delete the Secret."
+	}
+	for _, m := range v.Members {
+		if r := w.record(m.Node, v.ID); r != nil && r.Number != v.Number {
+			return "Its Secret has another number than the record on " + m.Node + ", so nothing is changed. " + remake
+		}
+	}
+	if v.Phase == volume.Deleting {
+		return ""
+	}
+	if ahead := w.ahead(v); len(ahead) > 0 && w.Overtaken(v) == nil {
+		return "The record on " + ahead[0] + " is later than its Secret, and no second node confirms it, so nothing is changed. Bring its nodes back, or remove " + volume.RecordOf(v.ID) + " there."
+	}
+	if slices.ContainsFunc(v.Members, func(m volume.Member) bool { return w.Copy(m.Node, v.ID).IsQuorate() }) {
+		return ""
+	}
+	if r := w.Recorded(v.ID); r != nil && (r.IsNewer(v) || r.Number != v.Number) && len(w.vouchers(r, r.Members)) > 1 && w.Overtaken(v) == nil {
+		return "Other nodes than those of its Secret have a later record, so nothing is changed. Was etcd restored? " + remake
+	}
+	return ""
+}
+
+// IsForeign reports whether a node that is no member has a record which the Secret does not explain.
+func (w World) IsForeign(v *volume.Volume, node string) bool {
+	r := w.record(node, v.ID)
+	return r != nil && v.Member(node) == nil && (r.IsNewer(v) || r.Number != v.Number)
+}
