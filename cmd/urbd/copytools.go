@@ -1,10 +1,13 @@
 package main
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 
 	"github.com/urbd/urbd/internal/atomicfile"
 )
@@ -22,14 +25,23 @@ func copyTools(dir string) error {
 	for _, name := range []string{"urbdadm", "urbdsetup", "urbdmeta"} {
 		from := filepath.Join(filepath.Dir(self), name)
 		err := copyProgram(from, filepath.Join(dir, name))
-		if err == nil {
-			err = atomicfile.Symlink(name, filepath.Join(dir, "drbd"+strings.TrimPrefix(name, "urbd")))
+		link := filepath.Join(dir, "drbd"+strings.TrimPrefix(name, "urbd"))
+		if target, _ := os.Readlink(link); err == nil && target != name {
+			err = atomicfile.Symlink(name, link)
 		}
-		if err != nil {
+		if isDiskTrouble(err) {
+			fmt.Fprintf(os.Stderr, "urbd: warning: %s is not copied to %s: %v. Make room there, and copy the tools again.\n", name, dir, err)
+		} else if err != nil {
 			return fmt.Errorf("copy %s to %s: %w", name, dir, err)
 		}
 	}
 	return nil
+}
+
+// isDiskTrouble finds the errors that are only warned of. The daemon's pod starts only after the copy has succeeded, and the
+// volumes need the daemon more than other pods need the newest tools.
+func isDiskTrouble(err error) bool {
+	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || errors.Is(err, syscall.EROFS) || errors.Is(err, syscall.EIO)
 }
 
 // copyProgram replaces a program in one step: the old one may be running, or about to be started.
@@ -37,6 +49,9 @@ func copyProgram(from, to string) error {
 	program, err := os.ReadFile(from)
 	if err != nil {
 		return err
+	}
+	if old, err := os.ReadFile(to); err == nil && bytes.Equal(old, program) {
+		return os.Chmod(to, 0o755)
 	}
 	return atomicfile.Write(to, program, 0o755)
 }

@@ -6,6 +6,8 @@ const (
 	Run = "/run/urbd"
 	// VarLib has what a node stores beside the meta data.
 	VarLib = "/var/lib/urbd"
+	// Pool has the disks of the CSI driver. A file in it keeps all its room, whatever is discarded or zeroed.
+	Pool = VarLib + "/volumes"
 	// Etc has the files that urbdadm writes for a resource.
 	Etc = "/etc/urbd.d"
 	// Units has the administrator's own units of systemd.

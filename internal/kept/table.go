@@ -100,8 +100,9 @@ var (
 // These files belong to the whole node.
 var (
 	PathRestores = add(Row{Root: VarLib, Pattern: "restore/paths"})
-	_            = add(Row{Root: VarLib, Pattern: "bin"})     // The chart copies the tools here.
-	_            = add(Row{Root: VarLib, Pattern: "volumes"}) // The CSI driver keeps its disks here, and removes them itself.
+	_            = add(Row{Root: VarLib, Pattern: "bin"})       // The chart copies the tools here.
+	_            = add(Row{Root: VarLib, Pattern: "volumes"})   // The CSI driver keeps its disks here, and removes them itself.
+	PoolNote     = add(Row{Root: VarLib, Pattern: "pool.json"}) // It tells the CSI driver which pool that folder should have.
 
 	NodeKey     = add(Row{Root: VarLib, Pattern: "node-key.json"})
 	NodeKeyCopy = add(Row{Root: Run, Pattern: "node-key.json"})

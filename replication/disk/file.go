@@ -4,10 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/internal/folders"
 )
 
 // File is an open backing device or regular file, shared by all who opened it.
@@ -189,9 +192,13 @@ func (f *File) inspect() error {
 		if err = unix.Flock(f.fd, unix.LOCK_EX|unix.LOCK_NB); err == unix.EWOULDBLOCK {
 			err = fmt.Errorf("%w: another program holds it", unix.EBUSY)
 		}
-		mem, off := f.alignment()
-		f.limits = fileLimits(off, mem)
+		if err == nil {
+			err = f.useAlignment(f.alignment())
+		}
 		f.direct = f.direct && !f.ignoresDirect()
+		if filepath.Dir(f.path) == folders.Pool {
+			f.keepRoom()
+		}
 	default:
 		err = fmt.Errorf("%w: neither a block device nor a regular file", unix.ENOTBLK)
 	}
@@ -199,6 +206,28 @@ func (f *File) inspect() error {
 		return err
 	}
 	return f.Refresh()
+}
+
+// useAlignment gives a regular file its limits. No device can have sectors above a page, so a file system that wants more for
+// direct I/O is served through the page cache. ZFS wants its record size, which is usually 128 KiB.
+func (f *File) useAlignment(mem, off uint32) error {
+	if off <= pageSize {
+		f.limits = fileLimits(off, mem)
+		return nil
+	}
+	f.direct, f.limits = false, fileLimits(1, 1)
+	flags, err := unix.FcntlInt(uintptr(f.fd), unix.F_GETFL, 0)
+	if err == nil {
+		_, err = unix.FcntlInt(uintptr(f.fd), unix.F_SETFL, flags&^unix.O_DIRECT)
+	}
+	return err
+}
+
+// keepRoom leaves only writes for zeroing a file. Others may take the room of a hole, and the next write there would fail.
+// XFS and Btrfs also give the room back for a moment when they zero a range.
+func (f *File) keepRoom() {
+	f.noPunch.Store(true)
+	f.noZeroRange.Store(true)
 }
 
 // alignment asks statx for what O_DIRECT needs of memory and of offsets.

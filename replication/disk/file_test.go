@@ -230,3 +230,13 @@ func TestOpenWaitsOnlyForItsOwnFile(t *testing.T) {
 		}
 	}
 }
+
+func TestLargeAlignmentUsesThePageCache(t *testing.T) {
+	f := newFile(t, t.TempDir(), 1<<20)
+	if err := f.useAlignment(pageSize, 128<<10); err != nil { // OpenZFS reports that.
+		t.Fatal(err)
+	}
+	if _, err := unix.Pwrite(f.fd, []byte("odd"), 1); err != nil || f.direct || f.Limits().LogicalBlock != sectorSize {
+		t.Errorf("the file has sectors of %d bytes, and a small write says %v", f.Limits().LogicalBlock, err)
+	}
+}

@@ -7,7 +7,7 @@
 //	                     addresses.go         follows nodes whose addresses have changed
 //	                     shutdown.go          gives the volumes up when the node goes down
 //
-// pool.go has the files, and logical.go the logical volumes.
+// pool.go has the files, poolmark.go notices a pool that is not mounted, and logical.go has the logical volumes.
 // The record of a volume is the first thing that a node gets and the last that it loses, so a disk
 // without one holds data whose record is lost, and is never formatted.
 package agent
@@ -52,6 +52,7 @@ type Agent struct {
 	locks volume.Locks
 	space sync.Mutex // It is held from the look at the free space until the disk has its share.
 
+	marking   sync.Mutex // It is held while the pool is compared with its note.
 	measuring sync.Mutex // It keeps an old look at the volume groups from replacing a later one.
 	zeroings  sync.Map   // A *zeroing by the volume's id.
 

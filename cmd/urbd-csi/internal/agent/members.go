@@ -25,6 +25,9 @@ func (a *Agent) Do(ctx context.Context, verb link.Verb, v *volume.Volume) error 
 	if !isKnown {
 		return fmt.Errorf("this agent does not know the request %q. Wait for the end of the upgrade", verb)
 	}
+	if err := a.checkPool(); err != nil {
+		return err
+	}
 	unlock, err := a.locks.Lock(ctx, v.ID)
 	if err != nil {
 		return err

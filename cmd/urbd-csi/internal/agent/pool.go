@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -59,7 +60,7 @@ func held(id string) *volume.Copy {
 	return c
 }
 
-// free returns the bytes that further disks may take. Discards punch holes, which the disks will want back.
+// free returns the bytes that further disks may take. A disk may have holes, which it will want back.
 func (a *Agent) free(ids []string) (int64, error) {
 	var pool unix.Statfs_t
 	if err := unix.Statfs(volume.Pool, &pool); err != nil {
@@ -107,16 +108,32 @@ func (a *Agent) provide(ctx context.Context, v *volume.Volume, has int64) error 
 		return err
 	}
 	defer f.Close()
-	// The size changes in one step, because the meta data lie at the end.
-	if err := unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, size); err != nil {
+	if has == 0 {
+		forbidCopyOnWrite(f)
+	}
+	// The size changes in one step, because the meta data lie at the end. XFS wants free room also for what is allocated already.
+	if err := unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, has, size-has); err != nil && !errors.Is(err, unix.EOPNOTSUPP) {
 		return fmt.Errorf("allocating %s: %w", f.Name(), err)
 	}
 	return errors.Join(f.Truncate(size), f.Sync(), atomicfile.SyncDir(volume.Pool))
 }
 
-// fillHoles allocates what discards have given back, so that no write finds the file system full.
+// forbidCopyOnWrite has Btrfs write an empty file in place. Otherwise each write would need new room. Other file systems refuse it.
+func forbidCopyOnWrite(f *os.File) {
+	const noCopyOnWrite = 0x00800000 // FS_NOCOW_FL
+	if flags, err := unix.IoctlGetUint32(int(f.Fd()), unix.FS_IOC_GETFLAGS); err == nil {
+		_ = unix.IoctlSetPointerInt(int(f.Fd()), unix.FS_IOC_SETFLAGS, int(flags|noCopyOnWrite))
+	}
+}
+
+// fillHoles allocates what a restore or an earlier release has given back, so that no write finds the file system full.
 func fillHoles(id string) error {
-	if holesOf(id) == 0 {
+	const (
+		piece = 1 << 20 // XFS wants free room for all of a piece, however small its hole is.
+		zfs   = 0x2fc12fc1
+	)
+	var pool unix.Statfs_t
+	if holesOf(id) == 0 || unix.Statfs(volume.Pool, &pool) == nil && pool.Type == zfs { // ZFS allocates nothing ahead.
 		return nil
 	}
 	f, err := os.OpenFile(volume.DiskOf(id), os.O_RDWR, 0)
@@ -124,11 +141,20 @@ func fillHoles(id string) error {
 		return err
 	}
 	defer f.Close()
-	info, err := f.Stat()
-	if err != nil {
-		return err
+	size, err := f.Seek(0, io.SeekEnd)
+	for at := int64(0); at < size && err == nil; at += piece {
+		err = unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, at, min(piece, size-at))
 	}
-	return unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, info.Size())
+	return err
+}
+
+// poolSector returns the sector size that the daemon finds in a file of the pool.
+func poolSector() int {
+	var file unix.Statx_t
+	if unix.Statx(unix.AT_FDCWD, markPath, 0, unix.STATX_DIOALIGN, &file) != nil || file.Dio_offset_align > volume.LargeSector {
+		return volume.SmallSector // The page cache serves such a file.
+	}
+	return max(int(file.Dio_offset_align), volume.SmallSector)
 }
 
 func removeFile(path string) error {

@@ -68,6 +68,7 @@ func describe(c *volume.Copy, r *control.Resource) *volume.Copy {
 	c.IsUp, c.IsPrimary, c.HasQuorum, c.MayPromote = true, r.Info.Role == genl.RolePrimary, d.Info.HasQuorum, client.PromotionOf(r).May
 	c.IsGood, c.IsTieBreaker, c.Size = d.Info.DiskState == genl.UpToDate, d.Info.IntentionalDiskless, int64(d.Stats.Size<<9)
 	c.HasFailed = d.Info.DiskState == genl.Diskless && !c.IsTieBreaker
+	c.Sector = int(d.Conf.BlockSize)
 	c.Peers = map[string]volume.Peer{}
 	for _, conn := range r.Connections {
 		if conn.Net.Witness != "" {
@@ -81,13 +82,16 @@ func describe(c *volume.Copy, r *control.Resource) *volume.Copy {
 	return c
 }
 
-// Report says what the node has.
+// Report says what the node has. Without its pool that is not known.
 func (a *Agent) Report() (*volume.Report, error) {
+	if err := a.checkPool(); err != nil {
+		return nil, err
+	}
 	ids, err := heldIDs()
 	if err != nil {
 		return nil, err
 	}
-	r := &volume.Report{Daemon: volume.Running, Copies: map[string]*volume.Copy{}}
+	r := &volume.Report{Daemon: volume.Running, Sector: poolSector(), Copies: map[string]*volume.Copy{}}
 	all, err := resources("", reportPatience)
 	if errors.Is(err, netlink.ErrInterrupted) || errors.Is(err, syscall.EAGAIN) {
 		r.Daemon = volume.Stuck

@@ -25,6 +25,9 @@ func (a *Agent) Upkeep(ctx context.Context) {
 	adjusted, failed := map[string]string{}, map[string]time.Time{} // Other addresses are worth another try.
 	go a.watchGroups(ctx)
 	for filled := time.Now(); ctx.Err() == nil; _ = pause.For(ctx, upkeepPeriod) {
+		if a.checkPool() != nil {
+			continue // The report tells of it.
+		}
 		ids, err := heldIDs()
 		if err != nil {
 			a.log.Error().Err(err).Msg("the pool cannot be read")

@@ -25,7 +25,11 @@ const silenceLimit = 30 * time.Second
 
 // initialize runs "urbdadm init". Only the agents promote, and a Primary that has been replaced fails the I/O of its pods.
 func (c *Controller) initialize(ctx context.Context, v *volume.Volume, w decide.World) error {
-	return c.plan(ctx, v, w, "init", "--minor", strconv.Itoa(v.Minor()), "--option", "auto-promote=no", "--option", "on-suspended-primary-outdated=force-secondary")
+	options := []string{"--minor", strconv.Itoa(v.Minor()), "--option", "auto-promote=no", "--option", "on-suspended-primary-outdated=force-secondary"}
+	if sector := decide.NewSector(v, w); sector > volume.SmallSector {
+		options = append(options, "--option", fmt.Sprint("block-size=", sector))
+	}
+	return c.plan(ctx, v, w, "init", options...)
 }
 
 // plan runs init or apply with the members of a volume.

@@ -56,6 +56,7 @@ func (c *Controller) world() decide.World {
 		a := c.heard[n.Name]
 		if n.Report, n.Refuses = a.report, errors.Is(a.err, syscall.ECONNREFUSED); a.err != nil {
 			n.Silence, n.SilentFor = a.err.Error(), time.Since(a.failing)
+			_, n.Declines = errors.AsType[link.Refusal](a.err)
 		}
 		w[n.Name] = &n
 	}
@@ -76,7 +77,7 @@ func (c *Controller) Reach() (agents int) {
 func (c *Controller) survey() decide.World {
 	var all sync.WaitGroup
 	for _, n := range c.world() {
-		if n.Topology != "" && (n.Silence == "" || n.Refuses) {
+		if n.Topology != "" && (n.Silence == "" || n.Refuses || n.Declines) {
 			all.Go(func() { c.ask(n) })
 		}
 	}

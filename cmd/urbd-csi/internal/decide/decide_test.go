@@ -150,6 +150,8 @@ func TestNext(t *testing.T) {
 		{"a full spare node", "d", time.Hour, func(s *scene) { s.kill("b"); s.w["d"].Report.Free = gib }, "replace ready A C"},
 		{"no spare node", "", time.Hour, func(s *scene) { s.kill("b") }, "replace ready A C"},
 		{"no room at all", "", time.Hour, func(s *scene) { s.kill("b"); s.w["c"].Report.Free = 0 }, "nothing"},
+		{"larger sectors", "d", time.Hour, func(s *scene) { s.kill("b"); s.w["c"].Report.Sector, s.w["d"].Report.Sector = 4096, 4096 }, "nothing"},
+		{"which the volume has too", "d", time.Hour, func(s *scene) { s.kill("b"); s.w["d"].Report.Sector, s.copy("a").Sector = 4096, 4096 }, "replace ready A c D"},
 		{"a cordoned node", "d", time.Hour, func(s *scene) { s.kill("b"); s.w["b"].IsCordoned = true }, "nothing"},
 		{"a deleted Node", "d", time.Minute, func(s *scene) { s.kill("b"); delete(s.w, "b") }, "replace ready A c D"},
 		{"only the agent is silent", "d", time.Hour, func(s *scene) { s.w["b"].Report = nil }, "nothing"},

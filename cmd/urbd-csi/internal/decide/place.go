@@ -115,6 +115,8 @@ func (n *Node) Trouble() string {
 	switch {
 	case n.Topology == "":
 		return "It has no agent. Let the chart's DaemonSets run there."
+	case n.Report == nil && n.Declines:
+		return "Its agent says: " + n.Silence + "."
 	case n.Report == nil:
 		return "Its agent does not answer (" + n.Silence + "). Bring the node back."
 	case n.Report.Daemon != volume.Running:
@@ -144,7 +146,41 @@ func (p *placement) objection(n *Node, withDisk bool) string {
 	case len(p.chosen) < len(p.wishes.Allowed) && !slices.Contains(p.wishes.Allowed, n.Topology):
 		return "The class's allowedTopologies leave it out."
 	}
+	return p.objectionToDisk(n)
+}
+
+// objectionToDisk says why a node that answers cannot get a disk, or returns "".
+func (p *placement) objectionToDisk(n *Node) string {
+	if p.v.Phase == volume.Ready && p.v.Group == "" && n.Report.Sector > p.w.sectorOf(p.v) {
+		return "Its pool has larger sectors than the volume."
+	}
 	return Lack(n, p.all, p.v.Group, volume.DiskSize(p.v.Size))
+}
+
+// sectorOf returns the sector size that a volume shows to its pods.
+func (w World) sectorOf(v *volume.Volume) int {
+	sector := volume.SmallSector
+	for _, m := range v.Members {
+		if c := w.Copy(m.Node, v.ID); c != nil {
+			sector = max(sector, c.Sector)
+			if c.IsGood && v.Group == "" {
+				sector = max(sector, w[m.Node].Report.Sector)
+			}
+		}
+	}
+	return sector
+}
+
+// NewSector returns the sector size of a new volume. Our file systems work with large sectors, and then any disk will do. What
+// a pod puts on a raw device may need small ones.
+func NewSector(v *volume.Volume, w World) int {
+	isLarge := func(m volume.Member) bool {
+		return m.Disk && v.Group == "" && w.Answers(m.Node) && w[m.Node].Report.Sector > volume.SmallSector
+	}
+	if v.FS != "" || slices.ContainsFunc(v.Members, isLarge) {
+		return volume.LargeSector
+	}
+	return volume.SmallSector
 }
 
 func (p *placement) isChosen(n *Node) bool {

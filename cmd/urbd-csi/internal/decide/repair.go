@@ -182,7 +182,7 @@ func (p *placement) replace(overdue Overdue) Step {
 		}
 		heir := slices.IndexFunc(rest, func(o volume.Member) bool {
 			c := w.Copy(o.Node, v.ID)
-			return !o.Disk && c != nil && c.DiskSize == 0 && Lack(w[o.Node], p.all, v.Group, volume.DiskSize(v.Size)) == ""
+			return !o.Disk && c != nil && c.DiskSize == 0 && p.objectionToDisk(w[o.Node]) == ""
 		})
 		if !m.Disk || heir < 0 {
 			continue

@@ -34,6 +34,7 @@ type Node struct {
 	// Refuses says that the machine lives, and that no agent listens there. That is so while its pod is replaced.
 	Refuses   bool
 	Silence   string // Why Report is nil.
+	Declines  bool   // The agent itself has said that.
 	SilentFor time.Duration
 }
 

@@ -25,6 +25,11 @@ type Target struct {
 	Address netip.AddrPort
 }
 
+// A Refusal is an error in the agent's own words.
+type Refusal string
+
+func (r Refusal) Error() string { return string(r) }
+
 // A Client asks agents.
 type Client struct{ http http.Client }
 
@@ -62,7 +67,7 @@ func (c *Client) send(ctx context.Context, to Target, method, path string, body 
 	if r.StatusCode > http.StatusOK {
 		defer r.Body.Close()
 		text, _ := io.ReadAll(io.LimitReader(r.Body, bodyLimit)) // A part of the reason is better than none.
-		return nil, errors.New(strings.TrimSpace(string(text)))
+		return nil, Refusal(strings.TrimSpace(string(text)))
 	}
 	if err := release.Accept("its agent", levelOf(r.Header)); err != nil {
 		return nil, errors.Join(err, r.Body.Close())

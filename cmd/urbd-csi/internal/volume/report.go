@@ -15,6 +15,7 @@ type Report struct {
 	// Free is how many bytes further disks may take.
 	Free   int64            `json:"free"`
 	Groups map[string]int64 `json:"groups,omitempty"` // The same for each volume group that the node has and may use.
+	Sector int              `json:"sector,omitempty"` // That of a file in the pool, in bytes. It is 0 if it is not known.
 	Copies map[string]*Copy `json:"copies"`           // By the volumes' ids.
 }
 
@@ -44,7 +45,8 @@ type Copy struct {
 	IsTieBreaker bool            `json:"tieBreaker"` // It is meant to have no disk.
 	HasFailed    bool            `json:"failed"`     // It is meant to have a disk, and has none.
 	Size         int64           `json:"size"`
-	Peers        map[string]Peer `json:"peers,omitempty"` // By their hosts.
+	Sector       int             `json:"sector,omitempty"` // The option block-size.
+	Peers        map[string]Peer `json:"peers,omitempty"`  // By their hosts.
 	Witness      *Peer           `json:"witness,omitempty"`
 }
 

@@ -12,6 +12,9 @@ const (
 	// MaxSize is the largest volume.
 	MaxSize = 64 << 40
 
+	// A disk has sectors of one of these sizes.
+	SmallSector, LargeSector = 512, 4096
+
 	// slots is how many bitmap slots init gives to the disks of three nodes.
 	slots = 4
 )

@@ -21,7 +21,7 @@ const (
 	LabelValue  = "yes"
 
 	// Pool is the folder of each node's records and disks.
-	Pool = folders.VarLib + "/volumes"
+	Pool = folders.Pool
 )
 
 // Numbers is how many volumes a cluster can have. Their ports end below those of Kubernetes' services.

@@ -310,6 +310,11 @@ func TestCopyTools(t *testing.T) {
 	if role := a.Run("env", "PATH=/var/lib/urbd/bin", "drbdadm", "role", r0); role != "Secondary\n" {
 		t.Errorf("role %q", role)
 	}
+
+	// A full disk does not fail the copy, on which the start of the daemon depends.
+	a.Shell("mkdir /run/full; mount -t tmpfs -o size=4k full /run/full; urbd copy-tools /run/full 2>/run/said; grep -q 'Make room' /run/said")
+	a.Shell(`mount -o remount,size=1g /run/full; urbd copy-tools /run/full; mount -o remount,size=$(du -sk /run/full | cut -f1)k /run/full
+		urbd copy-tools /run/full 2>/run/said; test ! -s /run/said`)
 }
 
 // A connection has all its paths in one network namespace. When that namespace has lost its last process,
