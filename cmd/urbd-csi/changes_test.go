@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/controller"
 	"github.com/urbd/urbd/internal/health"
 )
 
@@ -136,4 +137,30 @@ func TestLongAddresses(t *testing.T) {
 	c.startPod(beta)
 	c.expect(beta, alpha.Addr+beta.Addr)
 	c.endPod(beta)
+}
+
+func TestLongNetworkOfItsOwn(t *testing.T) {
+	needLong(t)
+	s := newSite(t, time.Hour)
+	old := s.newClaim("old", "", 8*mib).create()
+	old.bind()
+	old.startPod(s.nodes[0])
+	s.restartController(func(o *controller.Options) { o.Network = netip.MustParsePrefix("10.78.0.0/24") })
+	s.awaitHealth(health.Warning, "no address in 10.78.0.0/24")
+	for i, n := range s.nodes {
+		n.Run("ip", "addr", "add", fmt.Sprintf("10.78.0.%d/24", i+1), "dev", "eth0")
+	}
+	s.awaitHealth(health.OK)
+	fresh := s.newClaim("new", "", 8*mib).create()
+	fresh.bind()
+	s.await("the new addresses", func() error {
+		for _, n := range s.nodes {
+			if shown, _ := n.Try("urbdsetup", "show"); strings.Contains(shown, "10.77.0.") || strings.Count(shown, "_this_host ipv4 10.78.0.") != 4 {
+				return fmt.Errorf("%s has\n%s", n.Name, shown)
+			}
+		}
+		return nil
+	})
+	s.awaitHealth(health.OK)
+	old.write(s.nodes[0], "first")
 }

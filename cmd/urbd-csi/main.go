@@ -49,6 +49,11 @@ const (
 	// takes up again, and the kubelet waits longer before each new start of a sidecar.
 	comebackPatience = 20 * time.Second
 
+	certifyPeriod = 5 * time.Second
+
+	// networkEnv names the network of the replication, for the controller and for the commands that run beside it.
+	networkEnv = "URBD_CSI_NETWORK"
+
 	// stopNoticeEnv names the file that tells an agent or a daemon that the kubelet stops it, and not a shutdown.
 	stopNoticeEnv = "URBD_STOP_NOTICE"
 )
@@ -161,6 +166,9 @@ func clusterFlags(flags *flag.FlagSet, o *controller.Options) func(context.Conte
 		if o.AgentPort = uint16(*port); *namespace == "" || *port != uint(o.AgentPort) {
 			return nil, errors.New("give --namespace, and an --agent-port below 65536")
 		}
+		if err := o.Network.UnmarshalText([]byte(os.Getenv(networkEnv))); err != nil {
+			return nil, fmt.Errorf("%w. Correct the chart's csi.replicationNetwork", err)
+		}
 		return kube.Connect(ctx, config, *namespace)
 	}
 }
@@ -179,6 +187,7 @@ func controllerCommand(flags *flag.FlagSet) func(context.Context) error {
 	})
 	flags.StringVar(&o.WitnessTokenFile, "witness-token-file", "/witness/token", "The file with the witness's token.")
 	socket := flags.String("csi-socket", defaultSocket, "Where the sidecars call.")
+	secrets := flags.String("make-certificates", "", "Keep the certificates in the Secrets PREFIX-agent and PREFIX-controller, and fill --tls-dir from there.")
 	return func(ctx context.Context) error {
 		self, err := os.Hostname()
 		if err != nil {
@@ -189,8 +198,21 @@ func controllerCommand(flags *flag.FlagSet) func(context.Context) error {
 			return err
 		}
 		log := newLog()
+		if *secrets != "" {
+			go keepCertificates(ctx, cluster, *secrets, o.TLSDir, log)
+		}
 		c := controller.New(o, cluster, log)
 		return runController(ctx, c, *socket, log, func(ctx context.Context, lead func(context.Context)) { cluster.Compete(ctx, self, c.Reach, lead) })
+	}
+}
+
+func keepCertificates(ctx context.Context, cluster *kube.Cluster, prefix, dir string, log zerolog.Logger) {
+	for ; ctx.Err() == nil; _ = pause.For(ctx, certifyPeriod) {
+		try, cancel := context.WithTimeout(ctx, 2*certifyPeriod)
+		if err := cluster.Certify(try, prefix, dir); err != nil {
+			log.Warn().Err(err).Msg("the certificates are not in place yet")
+		}
+		cancel()
 	}
 }
 

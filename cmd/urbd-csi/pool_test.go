@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/controller"
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
 	"github.com/urbd/urbd/internal/health"
 )
@@ -104,10 +105,7 @@ func TestLongLargerSectors(t *testing.T) {
 	c.write(alpha, "first")
 	beta.agent.Kill()
 	beta.Run("urbdadm", "down", "all")
-	s.stopController()
-	o := s.running.Options
-	o.RebuildAfter = time.Second
-	s.startController(o)
+	s.restartController(func(o *controller.Options) { o.RebuildAfter = time.Second })
 	s.await("the new copy", func() error {
 		if state, _ := gamma.Try("urbdadm", "dstate", c.id); !strings.HasPrefix(state, "UpToDate") {
 			return fmt.Errorf("it is %s", state)

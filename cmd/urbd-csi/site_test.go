@@ -2,12 +2,6 @@ package main
 
 import (
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
-	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
 	"fmt"
 	"net/netip"
 	"os"
@@ -69,20 +63,13 @@ func check(t testing.TB, err error) {
 	}
 }
 
-// certify makes a folder for each name below dir, with certificates of one authority.
-func certify(t testing.TB, dir string, names ...string) {
-	key := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
-	end := time.Now().Add(24 * time.Hour)
-	authority := &x509.Certificate{Subject: pkix.Name{CommonName: "authority"}, NotAfter: end, IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign}
-	for _, name := range names {
-		own := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
-		check(t, os.MkdirAll(filepath.Join(dir, name), 0o700))
-		for file, block := range map[string]*pem.Block{
-			"ca.crt":  {Type: "CERTIFICATE", Bytes: must(x509.CreateCertificate(rand.Reader, authority, authority, key.Public(), key))},
-			"tls.crt": {Type: "CERTIFICATE", Bytes: must(x509.CreateCertificate(rand.Reader, &x509.Certificate{DNSNames: []string{name}, NotAfter: end}, authority, own.Public(), key))},
-			"tls.key": {Type: "PRIVATE KEY", Bytes: must(x509.MarshalPKCS8PrivateKey(own))},
-		} {
-			check(t, os.WriteFile(filepath.Join(dir, name, file), pem.EncodeToMemory(block), 0o600))
+// certify makes a folder for each side below dir.
+func certify(t testing.TB, dir string) {
+	controller, agent := link.NewCertificates()
+	for side, files := range map[string]map[string][]byte{link.ControllerName: controller, link.AgentName: agent} {
+		check(t, os.MkdirAll(filepath.Join(dir, side), 0o700))
+		for name, text := range files {
+			check(t, os.WriteFile(filepath.Join(dir, side, name), text, 0o600))
 		}
 	}
 }
@@ -114,7 +101,7 @@ func newSite(t testing.TB, rebuildAfter time.Duration, moreNodes ...string) *sit
 	c := native.New(t, native.Options{Nodes: names, Diskless: names, Down: true, DiskMB: 1, LastingVotes: true})
 	check(t, c.AddAddress("10.77.0.200"))
 	s := &site{t: t, lab: c.Lab, dir: must(os.MkdirTemp("/var/lib", "csi")), api: &memoryCluster{secrets: map[int]volume.Volume{}, claims: map[string]controller.Claim{}}}
-	certify(t, s.dir, link.AgentName, link.ControllerName)
+	certify(t, s.dir)
 	for _, node := range c.Nodes {
 		node.Shell("mkdir /run/etc; cp -a /etc/alternatives /etc/mke2fs.conf /run/etc; mount --bind /run/etc /etc")
 		node.Shell("mkdir " + kubeletDir + "; mount -t tmpfs --make-shared kubelet " + kubeletDir)
@@ -149,6 +136,14 @@ func (s *site) startController(options controller.Options) {
 		stop()
 		check(s.t, <-ended)
 	}
+}
+
+// restartController does what an upgrade of the chart does.
+func (s *site) restartController(change func(*controller.Options)) {
+	s.stopController()
+	o := s.running.Options
+	change(&o)
+	s.startController(o)
 }
 
 func (s *site) socket(name string) string { return filepath.Join(s.dir, name+".sock") }

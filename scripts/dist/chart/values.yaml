@@ -63,6 +63,13 @@ csi:
   kubeletDir: /var/lib/kubelet
   # The volume groups of LVM that classes of your own may name as their volumeGroup. The nodes need the program lvm for them.
   volumeGroups: []
+  # The network over which the volumes are replicated, such as 10.1.0.0/24. With "" it is that of the Nodes' addresses.
+  replicationNetwork: ""
+  # The controller makes the certificates by which it and the agents know each other. To use your own, name two Secrets
+  # with ca.crt, tls.crt and tls.key, for the DNS names urbd-csi-agent and urbd-csi-controller.
+  tls:
+    agentSecret: ""
+    controllerSecret: ""
   # A witness takes the place of the tie-breaker, so that two nodes are enough.
   witness:
     # HOST[:PORT], as for "urbdadm init --witness".

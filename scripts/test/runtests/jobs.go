@@ -248,7 +248,7 @@ const (
 	suite          = "go run ./scripts/test/suites -tree $SOURCE -tests $TESTS -for $TIME $RESUME?-resume -suite "
 	inPieces       = "after TIME no test begins, and RESUME=1 leaves out those that have passed"
 	imageOfChart   = "make image ARCHES=amd64 VERSION=0.5"
-	chartTest      = kubernetesTest + "-run ^TestChart$"
+	chartTest      = kubernetesTest + "-run ^TestChart"
 	blockstorTest  = "env BLOCKSTOR=$BLOCKSTOR " + kubernetesTest + "-run ^TestBlockstor$"
 )
 

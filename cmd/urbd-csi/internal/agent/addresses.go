@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"os"
 	"slices"
@@ -24,6 +25,24 @@ func addressesOf(v *volume.Volume) map[string]netip.Addr {
 		}
 	}
 	return all
+}
+
+// ownAddresses returns those of this node. An address without a subnet is usually a virtual one, which may move to another
+// node. kube-proxy may add one for each Service, so only a few of those are told.
+func ownAddresses() (all []netip.Addr) {
+	const mostVirtual = 16
+	var virtual []netip.Addr
+	found, _ := net.InterfaceAddrs() // Without addresses the node counts as unfit for another network.
+	for _, text := range found {
+		switch p, err := netip.ParsePrefix(text.String()); {
+		case err != nil || !p.Addr().IsGlobalUnicast():
+		case p.IsSingleIP():
+			virtual = append(virtual, p.Addr())
+		default:
+			all = append(all, p.Addr())
+		}
+	}
+	return append(all, virtual[:min(len(virtual), mostVirtual)]...)
 }
 
 func readConfig(id string) (confedit.File, error) {

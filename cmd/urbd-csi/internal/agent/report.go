@@ -91,7 +91,7 @@ func (a *Agent) Report() (*volume.Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &volume.Report{Daemon: volume.Running, Sector: poolSector(), Copies: map[string]*volume.Copy{}}
+	r := &volume.Report{Daemon: volume.Running, Addresses: ownAddresses(), Sector: poolSector(), Copies: map[string]*volume.Copy{}}
 	all, err := resources("", reportPatience)
 	if errors.Is(err, netlink.ErrInterrupted) || errors.Is(err, syscall.EAGAIN) {
 		r.Daemon = volume.Stuck

@@ -12,6 +12,7 @@ package controller
 
 import (
 	"context"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -65,6 +66,7 @@ type Event struct {
 type Options struct {
 	TLSDir        string
 	AgentPort     uint16
+	Network       netip.Prefix // That of the replication. The zero value stands for the Nodes' own addresses.
 	FailOverAfter time.Duration
 	RebuildAfter  time.Duration
 

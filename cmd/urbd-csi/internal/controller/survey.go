@@ -58,6 +58,7 @@ func (c *Controller) world() decide.World {
 			n.Silence, n.SilentFor = a.err.Error(), time.Since(a.failing)
 			_, n.Declines = errors.AsType[link.Refusal](a.err)
 		}
+		n.Network = c.Network
 		w[n.Name] = &n
 	}
 	return w

@@ -121,6 +121,8 @@ func (n *Node) Trouble() string {
 		return "Its agent does not answer (" + n.Silence + "). Bring the node back."
 	case n.Report.Daemon != volume.Running:
 		return "Its daemon does not answer. Look at the pod of urbd there."
+	case !n.Peering().IsValid():
+		return "It has no address in " + n.Network.String() + ". Give it one, or correct the chart's csi.replicationNetwork."
 	}
 	return n.Report.Unfit
 }
@@ -194,7 +196,7 @@ func (p *placement) best(withDisk bool) (m volume.Member, isFound bool) {
 		return m, false
 	}
 	n := slices.MinFunc(nodes, func(a, b *Node) int { return slices.Compare(p.drawbacks(a, withDisk), p.drawbacks(b, withDisk)) })
-	return volume.Member{Node: n.Name, Host: n.Report.Host, Address: n.Address, Disk: withDisk}, true
+	return volume.Member{Node: n.Name, Host: n.Report.Host, Address: n.Peering(), Disk: withDisk}, true
 }
 
 // drawbacks returns what speaks against a node, the weightiest first.

@@ -116,7 +116,7 @@ func (p *placement) follow(Overdue) Step {
 	next, isTaken := p.v.Next(), map[netip.Addr]bool{}
 	for i, m := range next.Members {
 		if p.w.HasMoved(m) {
-			m.Address = p.w[m.Node].Address
+			m.Address = p.w[m.Node].Peering()
 		}
 		if isTaken[m.Address] {
 			return Step{}

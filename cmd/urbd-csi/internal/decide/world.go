@@ -26,6 +26,7 @@ type Node struct {
 	Name       string
 	Topology   string // The value of volume.NodeLabel. It is empty if no agent has ever run there.
 	Address    netip.Addr
+	Network    netip.Prefix // That of the replication, if it is not that of Address.
 	Zone       string
 	IsCordoned bool
 	Labels     []string // The ids of the volumes whose label it has.
@@ -36,6 +37,17 @@ type Node struct {
 	Silence   string // Why Report is nil.
 	Declines  bool   // The agent itself has said that.
 	SilentFor time.Duration
+}
+
+// Peering returns the address over which a node that answers replicates. It is invalid if the node has none in the network.
+func (n *Node) Peering() netip.Addr {
+	if !n.Network.IsValid() {
+		return n.Address
+	}
+	if i := slices.IndexFunc(n.Report.Addresses, n.Network.Contains); i >= 0 {
+		return n.Report.Addresses[i]
+	}
+	return netip.Addr{}
 }
 
 // World has the nodes by their names.
@@ -120,7 +132,11 @@ func (w World) IsAway(v *volume.Volume, m volume.Member) (isAway bool) {
 
 // HasMoved reports whether the agent of a member answers at another address of the same family.
 func (w World) HasMoved(m volume.Member) bool {
-	return w.Answers(m.Node) && w[m.Node].Address != m.Address && w[m.Node].Address.Is4() == m.Address.Is4()
+	if !w.Answers(m.Node) {
+		return false
+	}
+	now := w[m.Node].Peering()
+	return now.IsValid() && now != m.Address && now.Is4() == m.Address.Is4()
 }
 
 // IsUnused reports whether no pod can have had a volume. CreateVolume answers only when most members have recorded that

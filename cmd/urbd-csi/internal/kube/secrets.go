@@ -71,15 +71,20 @@ func (c *Cluster) Store(ctx context.Context, v *volume.Volume) error {
 	}
 	s := &core.Secret{Name: fmt.Sprint(secretPrefix, v.Number), Labels: map[string]string{secretLabel: v.ID}, ResourceVersion: v.Version,
 		Data: map[string][]byte{secretKey: text}}
-	q := c.core.Post()
-	if v.Version != "" {
-		q = c.core.Put().Name(s.Name)
-	}
-	if err := q.Namespace(c.namespace).Resource("secrets").Body(s).Do(ctx).Into(s); err != nil {
+	if err := c.writeSecret(ctx, s); err != nil {
 		return err
 	}
 	v.Version = s.ResourceVersion
 	return nil
+}
+
+// writeSecret makes a Secret, or replaces the one with its version.
+func (c *Cluster) writeSecret(ctx context.Context, s *core.Secret) error {
+	q := c.core.Post()
+	if s.ResourceVersion != "" {
+		q = c.core.Put().Name(s.Name)
+	}
+	return q.Namespace(c.namespace).Resource("secrets").Body(s).Do(ctx).Into(s)
 }
 
 // Forget deletes the Secret of a volume, unless that has changed.

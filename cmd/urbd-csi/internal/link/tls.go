@@ -27,11 +27,11 @@ const (
 
 // loadTLS reads the certificates of one side. It is called for each connection, so a renewal needs no restart.
 func loadTLS(dir, peer string) (*tls.Config, error) {
-	own, err := tls.LoadX509KeyPair(filepath.Join(dir, "tls.crt"), filepath.Join(dir, "tls.key"))
+	own, err := tls.LoadX509KeyPair(filepath.Join(dir, CertificateFile), filepath.Join(dir, KeyFile))
 	if err != nil {
 		return nil, err
 	}
-	text, err := os.ReadFile(filepath.Join(dir, "ca.crt"))
+	text, err := os.ReadFile(filepath.Join(dir, AuthorityFile))
 	if err != nil {
 		return nil, err
 	}

@@ -1,15 +1,18 @@
 package volume
 
 import (
+	"net/netip"
+
 	"github.com/urbd/urbd/internal/health"
 	"github.com/urbd/urbd/internal/release"
 )
 
 // A Report is what an agent says of its node.
 type Report struct {
-	Level  release.Level `json:"-"` // It is that of the agent. The link has carried it.
-	Host   string        `json:"host"`
-	Daemon Daemon        `json:"daemon"`
+	Level     release.Level `json:"-"` // It is that of the agent. The link has carried it.
+	Host      string        `json:"host"`
+	Addresses []netip.Addr  `json:"addresses,omitempty"` // Those that float between nodes come last.
+	Daemon    Daemon        `json:"daemon"`
 	// Unfit says why the node takes no further volume, and what to do. It is empty if the node does.
 	Unfit string `json:"unfit,omitempty"`
 	// Free is how many bytes further disks may take.

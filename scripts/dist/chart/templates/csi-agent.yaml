@@ -94,5 +94,5 @@ spec:
         - name: resources
           hostPath: {path: /var/lib/urbd/etc, type: DirectoryOrCreate}
         - name: tls
-          secret: {secretName: {{ include "urbd.name" . }}-csi-agent}
+          secret: {secretName: {{ (.Values.csi.tls).agentSecret | default (printf "%s-csi-agent" (include "urbd.name" .)) | quote }}}
 {{- end }}

@@ -1,36 +1,23 @@
-{{- if include "urbd.hasDriver" . }}
+{{- if and (include "urbd.hasDriver" .) (not (.Values.csi.tls).agentSecret) }}
 {{- /*
-Controller and agents know each other by these certificates. The key of the authority is thrown away, so nobody can
-make a third one. An upgrade keeps them if both are there, and else makes both anew.
+The controller makes the certificates, so that the chart renders the same each time. Those that an earlier chart has made
+stay in the release, or Helm would delete them while the pods use them.
 */}}
-{{- $prefix := printf "%s-csi" (include "urbd.name" .) }}
-{{- $kept := dict }}
 {{- range $part := list "agent" "controller" }}
-{{- with lookup "v1" "Secret" $.Release.Namespace (printf "%s-%s" $prefix $part) }}
-{{- $_ := set $kept $part .data }}
-{{- end }}
-{{- end }}
-{{- $days := 36500 }}
-{{- $authority := genCA "urbd-csi" $days }}
-{{- range $part := list "agent" "controller" }}
+{{- with lookup "v1" "Secret" $.Release.Namespace (printf "%s-csi-%s" (include "urbd.name" $) $part) }}
+{{- if eq (get (.metadata.annotations | default dict) "meta.helm.sh/release-name") $.Release.Name }}
 ---
 apiVersion: v1
 kind: Secret
 type: kubernetes.io/tls
 metadata:
-  name: {{ $prefix }}-{{ $part }}
+  name: {{ .metadata.name }}
   namespace: {{ $.Release.Namespace }}
   labels:
     {{- include "urbd.labels" $ | nindent 4 }}
 data:
-  {{- if eq (len $kept) 2 }}
-  {{- toYaml (get $kept $part) | nindent 2 }}
-  {{- else }}
-  {{- $name := printf "urbd-csi-%s" $part }}
-  {{- $own := genSignedCert $name nil (list $name) $days $authority }}
-  ca.crt: {{ b64enc $authority.Cert }}
-  tls.crt: {{ b64enc $own.Cert }}
-  tls.key: {{ b64enc $own.Key }}
-  {{- end }}
+  {{- toYaml .data | nindent 2 }}
+{{- end }}
+{{- end }}
 {{- end }}
 {{- end }}

@@ -4,6 +4,10 @@
 {{- if ne (len (compact (list $witness.token $witness.tokenSecret))) (empty $witness.address | ternary 0 1) }}
 {{- fail "a witness needs csi.witness.address, and one of csi.witness.token and csi.witness.tokenSecret" }}
 {{- end }}
+{{- $tls := .Values.csi.tls | default dict }}
+{{- if ne (empty $tls.agentSecret) (empty $tls.controllerSecret) }}
+{{- fail "give both csi.tls.agentSecret and csi.tls.controllerSecret, or neither" }}
+{{- end }}
 {{- with $witness.token }}
 apiVersion: v1
 kind: Secret
@@ -61,16 +65,24 @@ spec:
             - --agent-port={{ .Values.csi.agent.port }}
             - {{ printf "--fail-over-after=%v" .Values.csi.controller.failOverAfter | quote }}
             - {{ printf "--rebuild-after=%v" .Values.csi.controller.rebuildAfter | quote }}
+            {{- if not $tls.controllerSecret }}
+            - --make-certificates={{ include "urbd.name" . }}-csi
+            {{- end }}
             {{- with $witness.address }}
             - {{ printf "--witness=%v" . | quote }}
             {{- end }}
+          {{- with .Values.csi.replicationNetwork }}
+          # The commands that an administrator runs in this container need it too.
+          env:
+            - {name: URBD_CSI_NETWORK, value: {{ . | quote }}}
+          {{- end }}
           {{- include "urbd.unprivileged" . | nindent 10 }}
           terminationMessagePolicy: FallbackToLogsOnError
           resources:
             {{- toYaml .Values.csi.controller.resources | nindent 12 }}
           volumeMounts:
             - {name: socket, mountPath: /csi}
-            - {name: tls, mountPath: /tls, readOnly: true}
+            - {name: tls, mountPath: /tls}
             {{- if $witness.address }}
             - {name: witness, mountPath: /witness, readOnly: true}
             {{- end }}
@@ -91,7 +103,11 @@ spec:
         - name: socket
           emptyDir: {}
         - name: tls
-          secret: {secretName: {{ $name }}}
+          {{- with $tls.controllerSecret }}
+          secret: {secretName: {{ . | quote }}}
+          {{- else }}
+          emptyDir: {medium: Memory}
+          {{- end }}
         {{- if $witness.address }}
         - name: witness
           secret: {secretName: {{ $witness.tokenSecret | default (printf "%s-csi-witness" (include "urbd.name" .)) | quote }}}
