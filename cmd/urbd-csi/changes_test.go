@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/controller"
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
 	"github.com/urbd/urbd/internal/health"
 )
 
@@ -51,7 +52,6 @@ func TestLongWitnesses(t *testing.T) {
 	s.useWitness(&first)
 	s.awaitHealth(health.OK)
 	c := s.newClaim("data", "ext4", 16*mib).create()
-	c.bind()
 	awaitVoter := func(want *siteWitness) {
 		t.Helper()
 		s.await("the third vote", func() error {
@@ -87,10 +87,10 @@ func TestLongWitnesses(t *testing.T) {
 	t.Log("A disk that is lost is rebuilt beside the witness, which forgets a deleted volume.")
 	s.useWitness(&first)
 	s.awaitHealth(health.OK)
-	c.create().bind()
+	c.create()
 	c.startPod(alpha)
 	c.write(alpha, "fourth")
-	beta.Run("urbdadm", "detach", c.id)
+	beta.spoilDisk(c.id)
 	s.awaitHealth(health.OK, "gamma.example")
 	c.endPod(alpha)
 	c.startPod(s.nodes[2])
@@ -143,7 +143,6 @@ func TestLongNetworkOfItsOwn(t *testing.T) {
 	needLong(t)
 	s := newSite(t, time.Hour)
 	old := s.newClaim("old", "", 8*mib).create()
-	old.bind()
 	old.startPod(s.nodes[0])
 	s.restartController(func(o *controller.Options) { o.Network = netip.MustParsePrefix("10.78.0.0/24") })
 	s.awaitHealth(health.Warning, "no address in 10.78.0.0/24")
@@ -151,8 +150,7 @@ func TestLongNetworkOfItsOwn(t *testing.T) {
 		n.Run("ip", "addr", "add", fmt.Sprintf("10.78.0.%d/24", i+1), "dev", "eth0")
 	}
 	s.awaitHealth(health.OK)
-	fresh := s.newClaim("new", "", 8*mib).create()
-	fresh.bind()
+	s.newClaim("new", "", 8*mib).create()
 	s.await("the new addresses", func() error {
 		for _, n := range s.nodes {
 			if shown, _ := n.Try("urbdsetup", "show"); strings.Contains(shown, "10.77.0.") || strings.Count(shown, "_this_host ipv4 10.78.0.") != 4 {
@@ -163,4 +161,26 @@ func TestLongNetworkOfItsOwn(t *testing.T) {
 	})
 	s.awaitHealth(health.OK)
 	old.write(s.nodes[0], "first")
+}
+
+func TestLongWitnessOnANode(t *testing.T) {
+	needLong(t)
+	for name, lose := range map[string]func(*siteNode, string){"a disk fails": (*siteNode).spoilDisk, "a node is lost": func(n *siteNode, _ string) { n.destroy() }} {
+		t.Run(name, func(t *testing.T) {
+			s := newSite(t, 10*time.Second)
+			alpha, beta, gamma := s.nodes[0], s.nodes[1], s.nodes[2]
+			w := siteWitness{t, filepath.Join(s.dir, "witness"), gamma.Addr + ":7701"}
+			gamma.Start("witness", "urbd", "witness", "--state", w.state, "--listen", w.address).AwaitLog("token:")
+			s.useWitness(&w)
+			c := s.newClaim("data", "ext4", 16*mib).create()
+			c.startPod(alpha)
+			c.write(alpha, "first")
+			lose(beta, c.id)
+			c.awaitMembers(func(v *volume.Volume) bool { return v.HasDisk(gamma.kubeName()) && !v.HasWitness() })
+			c.write(alpha, "second")
+			c.endPod(alpha)
+			c.startPod(gamma)
+			c.expect(gamma, "second")
+		})
+	}
 }

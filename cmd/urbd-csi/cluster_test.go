@@ -22,6 +22,9 @@ type memoryCluster struct {
 	claims   map[string]controller.Claim
 	pods     []controller.Pod
 	reasons  []string // Those of the events.
+
+	guarding sync.Mutex // It is held while the controller plans, which looks at the rest.
+	guards   map[string]decide.Guard
 }
 
 // edit looks at the cluster or changes it, as an administrator would.
@@ -87,7 +90,11 @@ func (c *memoryCluster) Forget(_ context.Context, v *volume.Volume) (err error) 
 
 func (c *memoryCluster) Label(_ context.Context, node, id string, isSet bool) error {
 	c.edit(func() {
-		n := &c.nodes[slices.IndexFunc(c.nodes, func(n decide.Node) bool { return n.Name == node })]
+		i := slices.IndexFunc(c.nodes, func(n decide.Node) bool { return n.Name == node })
+		if i < 0 {
+			return
+		}
+		n := &c.nodes[i]
 		if n.Labels = slices.DeleteFunc(slices.Clone(n.Labels), func(other string) bool { return other == id }); isSet {
 			n.Labels = append(n.Labels, id)
 		}
@@ -99,6 +106,46 @@ func (c *memoryCluster) DeletePod(_ context.Context, p controller.Pod) error {
 	c.edit(func() {
 		c.pods = slices.DeleteFunc(c.pods, func(other controller.Pod) bool { return other.UID == p.UID })
 	})
+	return nil
+}
+
+func (c *memoryCluster) EvictPod(ctx context.Context, p controller.Pod) error {
+	return c.DeletePod(ctx, p)
+}
+
+func (c *memoryCluster) Guard(_ context.Context, plan func(map[string]decide.Guard) map[string]decide.Guard) error {
+	c.guarding.Lock()
+	defer c.guarding.Unlock()
+	c.guards = plan(c.guards)
+	for node, g := range c.guards {
+		g.IsReady = true
+		c.guards[node] = g
+	}
+	return nil
+}
+
+// expectHolds compares the holds of all guards, in any order of their nodes.
+func (c *memoryCluster) expectHolds(want ...decide.Hold) error {
+	c.guarding.Lock()
+	defer c.guarding.Unlock()
+	var holds []decide.Hold
+	for _, g := range c.guards {
+		holds = append(holds, g.Hold)
+	}
+	if slices.Sort(holds); !slices.Equal(holds, want) {
+		return fmt.Errorf("the guards are %+v", c.guards)
+	}
+	return nil
+}
+
+// evictGuard fails while the guard's budget would.
+func (c *memoryCluster) evictGuard(node string) error {
+	c.guarding.Lock()
+	defer c.guarding.Unlock()
+	if g, exists := c.guards[node]; exists && g.Hold != decide.Spare {
+		return fmt.Errorf("the guard of %s is %+v", node, g)
+	}
+	delete(c.guards, node)
 	return nil
 }
 

@@ -51,6 +51,7 @@ func (c *claim) create() *claim {
 	c.t.Helper()
 	_, err := c.CreateVolume(c.t.Context(), c.request)
 	check(c.t, err)
+	c.bind()
 	return c
 }
 
@@ -222,7 +223,7 @@ func TestTheLifeOfVolumes(t *testing.T) {
 	}
 
 	t.Log("A lost Secret deletes nothing and frees no number, and a PersistentVolume brings it back.")
-	s.api.edit(func() { delete(s.api.secrets, old.Number) })
+	s.api.edit(func() { delete(s.api.secrets, old.Number); delete(s.api.claims, files.id) })
 	s.awaitHealth(health.Warning, files.id, "no Secret")
 	raw := s.newClaim("raw", "", 8*mib).create()
 	if raw.secret().Number == old.Number {
@@ -297,7 +298,6 @@ func TestLongFailOverAndRebuilding(t *testing.T) {
 	s := newSite(t, 20*time.Second)
 	alpha, beta, gamma := s.nodes[0], s.nodes[1], s.nodes[2]
 	c := s.newClaim("data", "ext4", 16*mib).create()
-	c.bind()
 	c.startPod(alpha)
 	c.write(alpha, "first")
 	s.api.edit(func() {
@@ -325,7 +325,6 @@ func TestLongFailOverAndRebuilding(t *testing.T) {
 
 	t.Log("Its copy is rebuilt on the tie-breaker. When it is back, its write fails, and it is cleaned and joins.")
 	s.awaitHealth(health.Warning, "only two nodes")
-	c.awaitLabels(beta, gamma)
 	alpha.Mend()
 	if late.Wait(patience) == 0 {
 		t.Fatal("the old node has completed a write")
@@ -335,7 +334,7 @@ func TestLongFailOverAndRebuilding(t *testing.T) {
 	s.awaitHealth(health.OK, "alpha.example without a disk")
 
 	t.Log("A disk that cannot be attached is replaced, and its file goes.")
-	gamma.Run("urbdadm", "detach", c.id)
+	gamma.spoilDisk(c.id)
 	s.awaitHealth(health.OK, "gamma.example without a disk")
 	s.await("the end of the old disk", func() error {
 		_, err := gamma.Try("test", "!", "-e", volume.DiskOf(c.id))
@@ -343,9 +342,7 @@ func TestLongFailOverAndRebuilding(t *testing.T) {
 	})
 
 	t.Log("A node that was installed anew gets its copy back.")
-	alpha.agent.Kill()
-	alpha.Shell("urbdadm down all; rm -r /etc/urbd.d/* /var/lib/urbd/*")
-	alpha.startAgent()
+	alpha.reinstall()
 	s.awaitHealth(health.OK)
 	c.endPod(beta)
 	c.startPod(alpha)

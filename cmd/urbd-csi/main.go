@@ -2,7 +2,8 @@
 //
 //	urbd-csi agent        on each node
 //	urbd-csi controller   twice in a cluster
-//	urbd-csi health       in a controller's pod
+//	urbd-csi guard        on each node that has volumes, where it does nothing but hold a drain
+//	urbd-csi health       in a controller's pod, like rescue, leftovers and remove
 //
 // It is a module of its own, so that nothing else depends on Kubernetes.
 package main
@@ -12,8 +13,10 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"net"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -69,6 +72,10 @@ var commands = map[string]command{
 	"agent":      {declare: agentCommand, failure: 1},
 	"controller": {declare: controllerCommand, failure: 1},
 	"health":     {declare: healthCommand, failure: 3},
+	"rescue":     {declare: rescueCommand, words: 1, failure: 1},
+	"leftovers":  {declare: leftoversCommand, failure: 1},
+	"remove":     {declare: removeCommand, words: 1, failure: 1},
+	"guard":      {declare: guardCommand},
 	"notice":     {declare: noticeCommand, failure: 1},            // The kubelet runs it before it stops a container.
 	"relay":      {declare: relayCommand, words: 2, failure: 255}, // urbdadm runs it in place of ssh.
 }
@@ -82,12 +89,16 @@ func main() { os.Exit(run(os.Args[1:])) }
 
 func run(args []string) int {
 	if len(args) == 0 || commands[args[0]].declare == nil {
-		fmt.Fprintf(os.Stderr, "urbd-csi %s\nusage: urbd-csi {agent|controller|health} [--help]\n", version)
+		fmt.Fprintf(os.Stderr, "urbd-csi %s\nusage: urbd-csi {agent|controller|health|rescue NAMESPACE/CLAIM|leftovers|remove VOLUME} [--help]\n", version)
 		return exitUsage
 	}
 	c, flags := commands[args[0]], flag.NewFlagSet("urbd-csi "+args[0], flag.ExitOnError)
 	do := c.declare(flags)
-	if _ = flags.Parse(args[1:]); flags.NArg() != c.words { // Parse exits if it fails.
+	_ = flags.Parse(args[1:])                                  // It exits if it fails.
+	if words := flags.Args(); c.words == 1 && len(words) > 1 { // Flags may also follow the name.
+		_ = flags.Parse(append(slices.Clone(words[1:]), words[0]))
+	}
+	if flags.NArg() != c.words {
 		flags.Usage()
 		return exitUsage
 	}
@@ -116,7 +127,7 @@ func agentCommand(flags *flag.FlagSet) func(context.Context) error {
 		}
 		return nil
 	})
-	flags.StringVar(&o.NBDHelper, "nbd-helper", "", "For tests without ublk, a program that takes 'attach SOCKET' and prints a block device, or takes 'detach SOCKET'.")
+	flags.StringVar(&o.NBDHelper, "nbd-helper", "", "For tests without ublk, a program that takes 'attach SOCKET' or 'find MINOR' and prints a block device, or takes 'detach SOCKET'.")
 	socket := flags.String("csi-socket", defaultSocket, "Where the kubelet calls.")
 	address := flags.String("listen", fmt.Sprint(":", defaultPort), "Where the controller calls.")
 	tlsDir := flags.String("tls-dir", defaultTLSDir, "The folder with ca.crt, tls.crt and tls.key.")
@@ -145,6 +156,13 @@ func agentCommand(flags *flag.FlagSet) func(context.Context) error {
 			return serveCSI(ctx, *socket, log, func() bool { return true }, func(s *grpc.Server) { csi.RegisterNodeServer(s, agent.NodeService{Agent: a}) })
 		})
 		return all.Wait()
+	}
+}
+
+func guardCommand(*flag.FlagSet) func(context.Context) error {
+	return func(ctx context.Context) error {
+		<-ctx.Done()
+		return nil
 	}
 }
 
@@ -187,6 +205,8 @@ func controllerCommand(flags *flag.FlagSet) func(context.Context) error {
 	})
 	flags.StringVar(&o.WitnessTokenFile, "witness-token-file", "/witness/token", "The file with the witness's token.")
 	socket := flags.String("csi-socket", defaultSocket, "Where the sidecars call.")
+	metrics := flags.String("metrics", "", "The address at which /metrics is served.")
+	guards := flags.String("guard-template", "", "The PodTemplate of the pods that hold a drain.")
 	secrets := flags.String("make-certificates", "", "Keep the certificates in the Secrets PREFIX-agent and PREFIX-controller, and fill --tls-dir from there.")
 	return func(ctx context.Context) error {
 		self, err := os.Hostname()
@@ -201,7 +221,15 @@ func controllerCommand(flags *flag.FlagSet) func(context.Context) error {
 		if *secrets != "" {
 			go keepCertificates(ctx, cluster, *secrets, o.TLSDir, log)
 		}
+		cluster.GuardTemplate = *guards
 		c := controller.New(o, cluster, log)
+		if *metrics != "" {
+			listener, err := net.Listen("tcp", *metrics)
+			if err != nil {
+				return err
+			}
+			go serveMetrics(listener, c, log)
+		}
 		return runController(ctx, c, *socket, log, func(ctx context.Context, lead func(context.Context)) { cluster.Compete(ctx, self, c.Reach, lead) })
 	}
 }
@@ -249,20 +277,6 @@ func runController(ctx context.Context, c *controller.Controller, socket string,
 		return err
 	})
 	return all.Wait()
-}
-
-func healthCommand(flags *flag.FlagSet) func(context.Context) error {
-	var o controller.Options
-	connect := clusterFlags(flags, &o)
-	return func(ctx context.Context) error {
-		listing, cancel := context.WithTimeout(ctx, 30*time.Second)
-		defer cancel()
-		cluster, err := connect(listing)
-		if err != nil {
-			return err
-		}
-		return exitCode(controller.New(o, cluster, zerolog.Nop()).PrintHealth(ctx, os.Stdout))
-	}
 }
 
 func relayCommand(flags *flag.FlagSet) func(context.Context) error {

@@ -36,7 +36,7 @@ func TestLongFullPools(t *testing.T) {
 	alpha := s.nodes[0]
 	c := s.newClaim("data", "", 96*mib)
 	c.request.Parameters = map[string]string{"copies": "3"}
-	c.create().bind()
+	c.create()
 
 	t.Log("A disk grows although its pool has no room for a second one of that size.")
 	s.nodes[1].Run("fallocate", "-l", "80M", volume.Pool+"/filler")
@@ -76,7 +76,6 @@ func TestLongMissingPool(t *testing.T) {
 	restart(mount)
 	s.awaitHealth(health.OK)
 	c := s.newClaim("data", "", 8*mib).create()
-	c.bind()
 	restart("urbdadm down all; umount " + volume.Pool)
 	s.awaitHealth(health.Warning, volume.Pool+" is not the pool")
 	_, err := s.CreateVolume(context.WithValue(t.Context(), onlyOnce{}, true), s.newClaim("other", "", 8*mib).request)
@@ -100,11 +99,9 @@ func TestLongLargerSectors(t *testing.T) {
 	alpha, beta, gamma := s.nodes[0], s.nodes[1], s.nodes[2]
 	gamma.mountPool("mkfs.ext4 -q", 4096)
 	c := s.newClaim("data", "ext4", 16*mib).create()
-	c.bind()
 	c.startPod(alpha)
 	c.write(alpha, "first")
-	beta.agent.Kill()
-	beta.Run("urbdadm", "down", "all")
+	beta.stop()
 	s.restartController(func(o *controller.Options) { o.RebuildAfter = time.Second })
 	s.await("the new copy", func() error {
 		if state, _ := gamma.Try("urbdadm", "dstate", c.id); !strings.HasPrefix(state, "UpToDate") {

@@ -5,10 +5,14 @@ import (
 	"errors"
 	"io/fs"
 	"net"
+	"net/http"
 	"os"
 	"path"
+	"time"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"github.com/rs/zerolog"
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/wrapperspb"
@@ -40,6 +44,15 @@ func serveCSI(ctx context.Context, socket string, log zerolog.Logger, isReady fu
 		return err
 	}
 	return nil
+}
+
+// serveMetrics lasts as long as the process.
+func serveMetrics(listener net.Listener, of prometheus.Collector, log zerolog.Logger) {
+	registry, mux := prometheus.NewRegistry(), http.NewServeMux()
+	registry.MustRegister(of)
+	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{ErrorHandling: promhttp.ContinueOnError, MaxRequestsInFlight: 4}))
+	server := &http.Server{Handler: mux, ReadTimeout: 10 * time.Second, WriteTimeout: 30 * time.Second, IdleTimeout: 2 * time.Minute}
+	log.Error().Err(server.Serve(listener)).Msg("the metrics are not served any more")
 }
 
 type identity struct {

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -110,7 +111,8 @@ func newSite(t testing.TB, rebuildAfter time.Duration, moreNodes ...string) *sit
 		s.nodes = append(s.nodes, n)
 		s.api.nodes = append(s.api.nodes, decide.Node{Name: n.kubeName(), Topology: n.kubeName(), Address: netip.MustParseAddr(n.Addr)})
 	}
-	s.startController(controller.Options{TLSDir: filepath.Join(s.dir, link.ControllerName), AgentPort: defaultPort, FailOverAfter: time.Second, RebuildAfter: rebuildAfter})
+	s.startController(controller.Options{TLSDir: filepath.Join(s.dir, link.ControllerName), AgentPort: defaultPort, FailOverAfter: time.Second, RebuildAfter: rebuildAfter,
+		SkipsLately: true}) // A busy machine makes disks and peers slow.
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Logf("the controller:\n%s\nits health:\n%s", must(os.ReadFile(s.controllerLog())), s.health())
@@ -175,6 +177,43 @@ func (s *site) repeatWhileUnavailable(ctx context.Context, method string, q, r a
 
 // onlyOnce is the key of a context whose calls are not repeated.
 type onlyOnce struct{}
+
+// edit changes the node's Node.
+func (n *siteNode) edit(change func(*decide.Node)) {
+	api := n.site.api
+	api.edit(func() {
+		change(&api.nodes[slices.IndexFunc(api.nodes, func(o decide.Node) bool { return o.Name == n.kubeName() })])
+	})
+}
+
+// stop ends the node's part in all volumes, and startAgent brings it back.
+func (n *siteNode) stop() {
+	n.agent.Kill()
+	n.Run("urbdadm", "down", "all")
+}
+
+func (n *siteNode) reinstall() {
+	n.stop()
+	n.Shell("rm -r /etc/urbd.d/* /var/lib/urbd/*")
+	n.startAgent()
+}
+
+// destroy ends the machine, and deletes its Node.
+func (n *siteNode) destroy() {
+	n.agent.Kill()
+	n.Kill()
+	api := n.site.api
+	api.edit(func() {
+		api.nodes = slices.DeleteFunc(api.nodes, func(o decide.Node) bool { return o.Name == n.kubeName() })
+	})
+}
+
+// spoilDisk makes a disk that cannot be attached again.
+func (n *siteNode) spoilDisk(id string) {
+	n.agent.Signal(syscall.SIGSTOP)
+	n.Shell(fmt.Sprintf("urbdadm detach %s; fallocate -z -l $(stat -c %%s %s) %[2]s", id, volume.DiskOf(id)))
+	n.agent.Signal(syscall.SIGCONT)
+}
 
 func (n *siteNode) startAgent() {
 	n.agent = n.Start("agent", must(os.Executable()), "agent", "--node", n.kubeName(), "--csi-socket", n.site.socket(n.Name), "--reserve-percent", "0",

@@ -89,6 +89,10 @@ csi:
     volumeGroup: ""
     # With Retain, a volume outlasts its claim.
     reclaimPolicy: Delete
+  # A ServiceMonitor and alerts, if the cluster has the Prometheus Operator. Your Prometheus may select them by labels.
+  monitoring:
+    enabled: true
+    labels: {}
   agent:
     # The port on each node's own address. It accepts only the controller's certificate.
     port: 9944

@@ -41,7 +41,7 @@ rolled_out() {
 	done
 }
 
-health() { kubectl -n urbd exec deployment/urbd-csi-controller -- urbd-csi health 2>&1; }
+health() { kubectl -n urbd exec deployment/urbd-csi-controller -- urbd-csi health --now 2>&1; }
 healthy() { PATIENCE=300 PAUSE=2 await quiet health || fail "the volumes stay unwell: $(story)"; }
 
 # story: what a failure needs for its explanation.

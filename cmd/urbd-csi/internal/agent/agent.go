@@ -3,7 +3,9 @@
 //	kubelet ----CSI----> node.go, mounts.go   promotes, mounts and grows, at the paths that paths.go allows
 //	controller --link--> members.go           records, disks, the one mkfs, and removal
 //	                     report.go            what the node has
-//	by itself            upkeep.go            brings resources up after a boot
+//	                     findings.go          how its volumes are, and filesystem.go their file systems
+//	                     rescue.go            goes on from the last disk
+//	by itself            upkeep.go            brings resources up after a boot, and attaches failed disks again
 //	                     addresses.go         follows nodes whose addresses have changed
 //	                     shutdown.go          gives the volumes up when the node goes down
 //
@@ -54,6 +56,7 @@ type Agent struct {
 
 	marking   sync.Mutex // It is held while the pool is compared with its note.
 	measuring sync.Mutex // It keeps an old look at the volume groups from replacing a later one.
+	refusals  sync.Map   // A refusal by the volume's id.
 	zeroings  sync.Map   // A *zeroing by the volume's id.
 
 	mu       sync.Mutex

@@ -21,7 +21,7 @@ import (
 // Do carries out a request of the controller. One that a later request has overtaken is refused.
 func (a *Agent) Do(ctx context.Context, verb link.Verb, v *volume.Volume) error {
 	do, isKnown := map[link.Verb]func(context.Context, *volume.Volume, *volume.Copy) error{
-		link.Keep: a.keep, link.Format: a.format, link.Trim: a.trim, link.Remove: a.remove}[verb]
+		link.Keep: a.keep, link.Format: a.format, link.Trim: a.trim, link.Remove: a.remove, link.Force: a.force, link.Unforce: a.unforce}[verb]
 	if !isKnown {
 		return fmt.Errorf("this agent does not know the request %q. Wait for the end of the upgrade", verb)
 	}

@@ -88,6 +88,20 @@ func (a *Agent) device(ctx context.Context, id string) (string, error) {
 	return strings.TrimSpace(string(path)), nil
 }
 
+// knownDevice returns the block device that a volume has on this node, or "". Unlike device, it makes none.
+func (a *Agent) knownDevice(id string) string {
+	c := held(id)
+	if c == nil || c.Record == nil {
+		return ""
+	}
+	if a.NBDHelper != "" {
+		path, _ := exec.Command(a.NBDHelper, "find", fmt.Sprint(c.Record.Minor())).Output() // It prints nothing if there is none.
+		return strings.TrimSpace(string(path))
+	}
+	path, _ := filepath.EvalSymlinks(fmt.Sprintf("/dev/drbd%d", c.Record.Minor())) // The same holds here.
+	return path
+}
+
 // mountAt returns the mount at a path, or nil. It does not touch the path, whose file system may have shut down.
 func mountAt(path string) (*mountinfo.Info, error) {
 	path = filepath.Clean(path)

@@ -84,7 +84,7 @@ func (a NodeService) NodeStageVolume(ctx context.Context, q *csi.NodeStageVolume
 	if err := cmp.Or(request.Needs("volume id", q.VolumeId), request.NeedsPath(q.StagingTargetPath), request.CheckCapability(q.VolumeCapability)); err != nil {
 		return nil, err
 	}
-	return &csi.NodeStageVolumeResponse{}, a.whenStaged(ctx, q.VolumeId, q.StagingTargetPath, q.VolumeCapability, func() error { return nil })
+	return &csi.NodeStageVolumeResponse{}, a.noteMount(q.VolumeId, a.whenStaged(ctx, q.VolumeId, q.StagingTargetPath, q.VolumeCapability, func() error { return nil }))
 }
 
 // whenStaged stages a volume unless it is, and then does more under the same lock.
@@ -194,16 +194,20 @@ func (a NodeService) NodePublishVolume(ctx context.Context, q *csi.NodePublishVo
 	if err := cmp.Or(request.Needs("volume id", q.VolumeId), request.NeedsPath(q.TargetPath), request.CheckCapability(q.VolumeCapability), request.NeedsPath(q.StagingTargetPath)); err != nil {
 		return nil, err
 	}
+	return &csi.NodePublishVolumeResponse{}, a.noteMount(q.VolumeId, a.stageAndPublish(ctx, q))
+}
+
+func (a *Agent) stageAndPublish(ctx context.Context, q *csi.NodePublishVolumeRequest) error {
 	if isReadOnly(q) && q.VolumeCapability.GetBlock() != nil {
-		return nil, status.Error(codes.InvalidArgument, "a raw device takes writes also where it is mounted read-only. Leave readOnly out of the pod's volume")
+		return status.Error(codes.InvalidArgument, "a raw device takes writes also where it is mounted read-only. Leave readOnly out of the pod's volume")
 	}
 	if _, err := readyRecord(q.VolumeId); err != nil {
-		return nil, err
+		return err
 	}
 	if err := a.checkShared(q.TargetPath); err != nil {
-		return nil, err
+		return err
 	}
-	return &csi.NodePublishVolumeResponse{}, a.whenStaged(ctx, q.VolumeId, q.StagingTargetPath, q.VolumeCapability, func() error {
+	return a.whenStaged(ctx, q.VolumeId, q.StagingTargetPath, q.VolumeCapability, func() error {
 		return a.locked(ctx, q.TargetPath, func() error { return a.publish(ctx, q) })
 	})
 }
@@ -338,18 +342,23 @@ func (a NodeService) NodeGetVolumeStats(_ context.Context, q *csi.NodeGetVolumeS
 }
 
 // NodeGetVolumeHealth has the condition. The kubelet also asks about a volume that it has failed to stage.
-func (a NodeService) NodeGetVolumeHealth(_ context.Context, q *csi.NodeGetVolumeHealthRequest) (*csi.NodeGetVolumeHealthResponse, error) {
+func (a NodeService) NodeGetVolumeHealth(ctx context.Context, q *csi.NodeGetVolumeHealthRequest) (*csi.NodeGetVolumeHealthResponse, error) {
 	c, err := readyCopy(q.VolumeId)
 	if err != nil {
 		return nil, err
 	}
-	level, text := c.Condition()
-	if m, _ := mountAt(q.VolumePublishPath); level != health.Critical && q.VolumePublishPath != "" && m != nil && !isRaw(m) {
-		if _, err := usageOf(m.Mountpoint); err != nil {
-			level, text = health.Critical, fmt.Sprintf("Its file system fails: %v.", err)
-		}
+	f, err := a.judge(ctx, q.VolumeId)
+	if err != nil {
+		return nil, request.Later(err)
 	}
-	return &csi.NodeGetVolumeHealthResponse{VolumeHealth: request.Health(q.VolumeId, level, text)}, nil
+	level, reasons := health.OK, []string{}
+	if !c.IsPrimary {
+		level, reasons = health.Critical, append(reasons, "This node does not serve the volume, so its I/O fails or waits here.")
+	}
+	for _, one := range f.Of(q.VolumeId) {
+		level, reasons = max(level, one.Level), append(reasons, one.Reason)
+	}
+	return &csi.NodeGetVolumeHealthResponse{VolumeHealth: request.Health(q.VolumeId, level, strings.Join(reasons, " "))}, nil
 }
 
 func usageOf(path string) ([]*csi.VolumeUsage, error) {

@@ -67,6 +67,7 @@ func describe(c *volume.Copy, r *control.Resource) *volume.Copy {
 	d := &r.Devices[0]
 	c.IsUp, c.IsPrimary, c.HasQuorum, c.MayPromote = true, r.Info.Role == genl.RolePrimary, d.Info.HasQuorum, client.PromotionOf(r).May
 	c.IsGood, c.IsTieBreaker, c.Size = d.Info.DiskState == genl.UpToDate, d.Info.IntentionalDiskless, int64(d.Stats.Size<<9)
+	c.HasData = c.IsGood || d.Info.DiskState == genl.Consistent || d.Info.DiskState == genl.Outdated
 	c.HasFailed = d.Info.DiskState == genl.Diskless && !c.IsTieBreaker
 	c.Sector = int(d.Conf.BlockSize)
 	c.Peers = map[string]volume.Peer{}

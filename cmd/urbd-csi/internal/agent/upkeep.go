@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/internal/pause"
 )
@@ -17,12 +19,15 @@ const (
 	retryPeriod  = 15 * time.Second
 	groupsPeriod = 30 * time.Second
 	holesPeriod  = time.Minute
+	attachPause  = 3 * time.Second // A disk that has just failed is left alone for so long.
+	probation    = 10 * time.Minute
 )
 
 // Upkeep brings up the resources that are down, and keeps their disks allocated, until ctx ends.
 func (a *Agent) Upkeep(ctx context.Context) {
 	// An earlier agent may have ended in the middle of an adjust, so each resource gets one that succeeds.
 	adjusted, failed := map[string]string{}, map[string]time.Time{} // Other addresses are worth another try.
+	comebacks := map[string]*comeback{}
 	go a.watchGroups(ctx)
 	for filled := time.Now(); ctx.Err() == nil; _ = pause.For(ctx, upkeepPeriod) {
 		if a.checkPool() != nil {
@@ -45,6 +50,7 @@ func (a *Agent) Upkeep(ctx context.Context) {
 			if c == nil {
 				continue
 			}
+			a.mindDisk(ctx, id, describe(c, control.FindResource(all, id)), comebacks)
 			addresses := fmt.Sprint(addressesOf(c.Record))
 			if adjusted[id] == addresses && control.FindResource(all, id) != nil || time.Since(failed[id+addresses]) < retryPeriod {
 				continue
@@ -59,6 +65,7 @@ func (a *Agent) Upkeep(ctx context.Context) {
 			}
 		}
 		maps.DeleteFunc(adjusted, func(id, _ string) bool { return !slices.Contains(ids, id) })
+		maps.DeleteFunc(comebacks, func(id string, _ *comeback) bool { return !slices.Contains(ids, id) })
 		maps.DeleteFunc(failed, func(_ string, at time.Time) bool { return time.Since(at) > retryPeriod })
 	}
 }
@@ -85,6 +92,44 @@ func (a *Agent) bringUp(ctx context.Context, id string) (isDone bool, err error)
 		return adm(ctx, "adjust", "--skip-disk", id) == nil && unfollowed == nil, errors.Join(unfollowed, inactive, err)
 	}
 	return unfollowed == nil, unfollowed
+}
+
+// A comeback is what has been done about a disk that has failed.
+type comeback struct {
+	due      time.Time // That of the next try. It is zero while the disk works.
+	attached time.Time
+}
+
+// mindDisk attaches a failed disk again. One that fails soon after that is left to the controller, which replaces it, unless no
+// other disk is good.
+func (a *Agent) mindDisk(ctx context.Context, id string, c *volume.Copy, all map[string]*comeback) {
+	if all[id] == nil {
+		all[id] = &comeback{}
+	}
+	back := all[id]
+	hasGoodPeer := slices.ContainsFunc(slices.Collect(maps.Values(c.Peers)), func(p volume.Peer) bool { return p.IsGood })
+	switch {
+	case !c.HasFailed || !c.IsReady() || !c.Record.HasDisk(a.Node) || a.countSessions(id, 0) > 0:
+		back.due = time.Time{}
+		return
+	case back.due.IsZero():
+		back.due = time.Now().Add(attachPause)
+		return
+	case time.Now().Before(back.due), hasGoodPeer && time.Since(back.attached) < probation:
+		return
+	}
+	unlock, _ := a.locks.Try(id)
+	if unlock == nil {
+		return
+	}
+	defer unlock()
+	ctx, cancel := context.WithTimeout(ctx, stepPatience)
+	defer cancel()
+	err := cmp.Or(activate(ctx, id), adm(ctx, "attach", id))
+	if back.due = time.Now().Add(retryPeriod); err == nil {
+		back.attached = time.Now()
+	}
+	a.log.Warn().Str("volume", id).Err(err).Msg("attaching the failed disk again")
 }
 
 func (a *Agent) watchGroups(ctx context.Context) {

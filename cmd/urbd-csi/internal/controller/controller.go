@@ -4,7 +4,9 @@
 //	                  list.go                 say what volumes there are, and how they are
 //	each second       watch.go                fail-over, by every controller; labels, events and repairs, by the leader
 //	                  steps.go                what both do to Secrets and agents; planner.go runs urbdadm
-//	                  survey.go               the agents' reports
+//	                  survey.go               the agents' reports and findings
+//	an administrator  health.go, metrics.go   tell how all volumes are
+//	                  rescue.go               goes on from the last disk, and removes what is left over
 //
 // Nothing here remembers how far an operation has come. Each begins with the Secret and the nodes' word, and may be
 // ended at any point.
@@ -40,6 +42,10 @@ type Cluster interface {
 	Forget(ctx context.Context, v *volume.Volume) error
 	Label(ctx context.Context, node, id string, isSet bool) error
 	DeletePod(ctx context.Context, p Pod) error
+	// EvictPod ends a pod in order, if its disruption budget allows that.
+	EvictPod(ctx context.Context, p Pod) error
+	// Guard reads the guards, and makes them as plan says. Both maps are by the nodes' names.
+	Guard(ctx context.Context, plan func(has map[string]decide.Guard) map[string]decide.Guard) error
 	Tell(ctx context.Context, c Claim, e Event) error
 }
 
@@ -52,8 +58,10 @@ func (c Claim) String() string { return c.Namespace + "/" + c.Name }
 type Pod struct {
 	Namespace, Name, UID string
 	Node                 string
-	Claims               []string // NAMESPACE/NAME
-	MayMove              bool     // Its owner makes it anew, and it has not opted out.
+	Claims               []string               // NAMESPACE/NAME
+	MayMove              bool                   // Its owner makes it anew, and it has not opted out.
+	IsStuck              bool                   // The scheduler has found no node for it.
+	CanRun               func(node string) bool // See decide.Pod.
 }
 
 // An Event is shown on a claim.
@@ -72,6 +80,8 @@ type Options struct {
 
 	Witness          string // Its address, or "".
 	WitnessTokenFile string
+
+	SkipsLately bool // The findings that tell of the last minutes are left out.
 }
 
 // plannersAtOnce bounds the processes that new volumes start on a node.
@@ -89,16 +99,18 @@ type Controller struct {
 	placing   sync.Mutex // It is held from the look at numbers and space until the Secret has taken its share.
 	creations chan struct{}
 
-	mu       sync.Mutex
-	heard    map[string]answer    // By node.
-	failures map[string]time.Time // By volume, when its claim was last told of one.
-	busy     map[string]bool      // The keys of the jobs that run in the background.
+	mu               sync.Mutex
+	heard            map[string]answer           // By node.
+	judged           map[string]*volume.Findings // By node.
+	witnessAddresses []netip.Addr
+	failures         map[string]time.Time // By volume, when its claim was last told of one.
+	busy             map[string]bool      // The keys of the jobs that run in the background.
 }
 
 // New returns a controller that does nothing yet.
 func New(o Options, cluster Cluster, log zerolog.Logger) *Controller {
 	return &Controller{Options: o, cluster: cluster, agents: link.NewClient(o.TLSDir), log: log, creations: make(chan struct{}, plannersAtOnce),
-		heard: map[string]answer{}, failures: map[string]time.Time{}, busy: map[string]bool{}}
+		heard: map[string]answer{}, judged: map[string]*volume.Findings{}, failures: map[string]time.Time{}, busy: map[string]bool{}}
 }
 
 // Lead lets this controller change volumes until term ends.

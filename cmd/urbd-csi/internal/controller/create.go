@@ -110,8 +110,8 @@ func (c *Controller) place(ctx context.Context, v, begun *volume.Volume, w decid
 	if begun == nil {
 		v.Number, err = decide.FreeNumber(w, all)
 	}
-	if wishes.Siblings = c.siblings(v.Claim, all); err == nil {
-		v.Members, err = decide.Place(v, w, all, wishes)
+	if wishes.WitnessAddresses = c.wishes().WitnessAddresses; err == nil {
+		v.Members, err = decide.Place(v, w, all, c.usage(all).wishes(v, wishes))
 	}
 	if err != nil && begun == nil { // Nothing has been made, and the scheduler may try another node.
 		return nil, nil, status.Error(codes.ResourceExhausted, err.Error())
@@ -168,11 +168,9 @@ func (c *Controller) offer(ctx context.Context, v *volume.Volume, w decide.World
 		return err
 	}
 	w = c.survey()
-	for _, m := range v.Members {
-		if m.Disk && w.Answers(m.Node) && decide.MayRun(v, w, m.Node, false) {
-			if err := c.cluster.Label(ctx, m.Node, v.ID, true); err != nil {
-				return err
-			}
+	for _, node := range decide.MayRun(v, w, c.usage(c.cluster.Volumes()).pods(v), decide.Overdue{}) {
+		if err := c.cluster.Label(ctx, node, v.ID, true); err != nil {
+			return err
 		}
 	}
 	return nil

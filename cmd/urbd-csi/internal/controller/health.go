@@ -16,7 +16,8 @@ import (
 
 // PrintHealth tells of all volumes and of the nodes that take none, and returns the worst level. It changes nothing.
 func (c *Controller) PrintHealth(ctx context.Context, out io.Writer) (worst health.Level) {
-	w, all, claims := c.survey(), c.cluster.Volumes(), c.cluster.Claims()
+	w, all := c.examine(ctx), c.cluster.Volumes()
+	u := c.usage(all)
 	say := func(level health.Level, subject, text string) {
 		worst = max(worst, level)
 		fmt.Fprintf(out, "%-8v %s: %s\n", level, subject, text)
@@ -24,25 +25,31 @@ func (c *Controller) PrintHealth(ctx context.Context, out io.Writer) (worst heal
 	for _, n := range w.Sorted() {
 		if trouble := n.Trouble(); trouble != "" && n.Topology != "" {
 			say(health.Warning, "node "+n.Name, trouble)
+		} else if n.Findings != nil && len(n.Findings.Problems) > 0 {
+			say(health.Warning, "node "+n.Name, strings.Join(n.Findings.Problems, " "))
 		}
 	}
 	all = slices.SortedFunc(slices.Values(all), func(a, b *volume.Volume) int { return a.Number - b.Number })
 	for _, v := range all {
-		level, text := decide.Condition(v, w)
-		say(level, titleOf(v, w, claims[v.ID]), text)
+		level, text := decide.Condition(v, w, u.pods(v))
+		claim, isBound := u.claims[v.ID]
+		if !isBound && v.Phase == volume.Ready {
+			level, text = max(level, health.Warning), text+" It has no PersistentVolume. If it is left over, 'urbd-csi remove "+v.ID+"' deletes its data."
+		}
+		say(level, titleOf(v, w, claim), text)
 		for _, node := range w.Holders(v.ID) {
 			if w.IsForeign(v, node) && w.Overtaken(v) == nil {
 				say(health.Warning, "node "+node, "Its "+volume.RecordOf(v.ID)+" is not from the controller, and is ignored. Find out who has written it, and remove it.")
 			}
 		}
-		if i := slices.IndexFunc(v.Members, func(m volume.Member) bool { return w.Copy(m.Node, v.ID) != nil }); i >= 0 && level != health.OK && v.Phase == volume.Ready {
-			c.printDetails(ctx, out, w[v.Members[i].Node], v.ID)
+		if node, worst, _ := w.WorstFindings(v, u.pods(v)); worst != health.OK && v.Phase == volume.Ready {
+			c.printDetails(ctx, out, w[node], v.ID)
 		}
 	}
 	for _, id := range w.Unowned(all) {
-		text := "It has no Secret, and nothing of it is deleted. A PersistentVolume with this volumeHandle adopts it."
+		text := "It has no Secret, and nothing of it is deleted. A PersistentVolume with this volumeHandle adopts it, and 'urbd-csi remove " + id + "' deletes its data."
 		if r := w.Recorded(id); r != nil && slices.ContainsFunc(all, func(v *volume.Volume) bool { return v.Number == r.Number }) {
-			text += fmt.Sprintf(" That has to wait while another volume has the Secret volume-%d.", r.Number)
+			text += fmt.Sprintf(" Its adoption has to wait while another volume has the Secret volume-%d.", r.Number)
 		}
 		say(health.Warning, id+" on "+prose.List(w.Holders(id), "and"), text)
 	}
@@ -78,5 +85,5 @@ func (c *Controller) printDetails(ctx context.Context, out io.Writer, n *decide.
 	if err != nil {
 		text = err.Error()
 	}
-	fmt.Fprintf(out, "    %s says:\n      %s\n", n.Name, strings.ReplaceAll(text, "\n", "\n      "))
+	fmt.Fprintf(out, "    'urbdadm health' in the agent's pod on %s says:\n      %s\n", n.Name, strings.ReplaceAll(text, "\n", "\n      "))
 }

@@ -33,8 +33,8 @@ func (s Service) ListVolumes(ctx context.Context, q *csi.ListVolumesRequest) (*c
 	return r, err
 }
 
-func healthOf(v *volume.Volume, w decide.World) *csi.VolumeHealth {
-	level, text := decide.Condition(v, w)
+func healthOf(v *volume.Volume, w decide.World, u *usage) *csi.VolumeHealth {
+	level, text := decide.Condition(v, w, u.pods(v))
 	return request.Health(v.ID, level, text)
 }
 
@@ -44,16 +44,16 @@ func (s Service) ControllerGetVolumeHealth(ctx context.Context, q *csi.Controlle
 	if err != nil {
 		return nil, err
 	}
-	return &csi.ControllerGetVolumeHealthResponse{VolumeHealth: healthOf(v, s.survey())}, nil
+	return &csi.ControllerGetVolumeHealthResponse{VolumeHealth: healthOf(v, s.examine(ctx), s.usage(s.cluster.Volumes()))}, nil
 }
 
 // ControllerListVolumeHealth has the conditions of the volumes that are not well.
 func (s Service) ControllerListVolumeHealth(ctx context.Context, q *csi.ControllerListVolumeHealthRequest) (*csi.ControllerListVolumeHealthResponse, error) {
-	w := s.survey()
-	found, next, err := s.page(ctx, q.StartingToken, q.MaxEntries, func(v *volume.Volume) bool { return len(healthOf(v, w).HealthStatuses) > 0 })
+	w, u := s.examine(ctx), s.usage(s.cluster.Volumes())
+	found, next, err := s.page(ctx, q.StartingToken, q.MaxEntries, func(v *volume.Volume) bool { return len(healthOf(v, w, u).HealthStatuses) > 0 })
 	r := &csi.ControllerListVolumeHealthResponse{NextToken: next}
 	for _, v := range found {
-		r.Entries = append(r.Entries, healthOf(v, w))
+		r.Entries = append(r.Entries, healthOf(v, w, u))
 	}
 	return r, err
 }

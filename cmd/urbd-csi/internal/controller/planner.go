@@ -26,6 +26,9 @@ const silenceLimit = 30 * time.Second
 // initialize runs "urbdadm init". Only the agents promote, and a Primary that has been replaced fails the I/O of its pods.
 func (c *Controller) initialize(ctx context.Context, v *volume.Volume, w decide.World) error {
 	options := []string{"--minor", strconv.Itoa(v.Minor()), "--option", "auto-promote=no", "--option", "on-suspended-primary-outdated=force-secondary"}
+	if len(v.Members) == 2 && !v.HasWitness() { // init would give a pair no quorum, but this one gets a third member.
+		options = append(options, "--option", "quorum=majority", "--option", "on-no-quorum=suspend-io")
+	}
 	if sector := decide.NewSector(v, w); sector > volume.SmallSector {
 		options = append(options, "--option", fmt.Sprint("block-size=", sector))
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/decide"
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/link"
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
+	"github.com/urbd/urbd/internal/pause"
 )
 
 // load returns a volume as the Secret and the nodes have it now, or nil if none of them has it. A Secret that is older than
@@ -88,6 +89,15 @@ func (c *Controller) take(ctx context.Context, v *volume.Volume, w decide.World,
 		return c.do(ctx, w, s.Node, link.Remove, v)
 	case decide.Trim:
 		return c.do(ctx, w, s.Node, link.Trim, v)
+	case decide.Evict:
+		for _, p := range c.usage(nil).podsOf(v) {
+			if p.Node == s.Node && p.MayMove {
+				if err := c.cluster.EvictPod(ctx, p); err != nil {
+					return fmt.Errorf("the pod %s does not leave %s: %w", p.Name, s.Node, err)
+				}
+			}
+		}
+		return pause.For(ctx, askPeriod) // The pods take a while to end.
 	case decide.Forget:
 		for _, n := range w {
 			if v.Member(n.Name) != nil || slices.Contains(n.Labels, v.ID) {
@@ -99,16 +109,4 @@ func (c *Controller) take(ctx context.Context, v *volume.Volume, w decide.World,
 		return c.cluster.Forget(ctx, v)
 	}
 	return nil
-}
-
-// siblings returns the other volumes of the pods that use a claim.
-func (c *Controller) siblings(claim string, all []*volume.Volume) (found []*volume.Volume) {
-	for _, p := range c.cluster.Pods(claim) {
-		for _, v := range all {
-			if v.Claim != claim && v.Phase != volume.Deleting && slices.Contains(p.Claims, v.Claim) {
-				found = append(found, v)
-			}
-		}
-	}
-	return found
 }

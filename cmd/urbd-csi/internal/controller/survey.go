@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -11,9 +12,13 @@ import (
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/decide"
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/link"
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
+	"github.com/urbd/urbd/internal/release"
 )
 
-const reportLimit = 3 * time.Second
+const (
+	reportLimit   = 3 * time.Second
+	findingsLimit = 30 * time.Second
+)
 
 // answer is what an agent has said to a question, or why it has not.
 type answer struct {
@@ -58,7 +63,9 @@ func (c *Controller) world() decide.World {
 			n.Silence, n.SilentFor = a.err.Error(), time.Since(a.failing)
 			_, n.Declines = errors.AsType[link.Refusal](a.err)
 		}
-		n.Network = c.Network
+		if n.Network = c.Network; n.Report != nil {
+			n.Findings = c.judged[n.Name]
+		}
 		w[n.Name] = &n
 	}
 	return w
@@ -80,6 +87,38 @@ func (c *Controller) survey() decide.World {
 	for _, n := range c.world() {
 		if n.Topology != "" && (n.Silence == "" || n.Refuses || n.Declines) {
 			all.Go(func() { c.ask(n) })
+		}
+	}
+	all.Wait()
+	return c.world()
+}
+
+// judge notes urbd's findings on a node that answers. They come apart from the report, because they may take long, and a
+// fail-over must not wait for them.
+func (c *Controller) judge(ctx context.Context, n *decide.Node) {
+	var f *volume.Findings
+	if n.Report.Level >= release.Level06 {
+		ctx, cancel := context.WithTimeout(ctx, findingsLimit)
+		defer cancel()
+		var err error
+		if f, err = c.agents.Findings(ctx, c.target(n)); err != nil {
+			f = &volume.Findings{Unknown: "urbd has not judged it: " + err.Error() + "."}
+		}
+		for id, found := range f.Volumes {
+			f.Volumes[id] = slices.DeleteFunc(found, func(one volume.Finding) bool { return one.Lately && c.SkipsLately })
+		}
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.judged[n.Name] = f
+}
+
+// examine is survey with new findings.
+func (c *Controller) examine(ctx context.Context) decide.World {
+	var all sync.WaitGroup
+	for _, n := range c.survey() {
+		if n.Report != nil {
+			all.Go(func() { c.judge(ctx, n) })
 		}
 	}
 	all.Wait()

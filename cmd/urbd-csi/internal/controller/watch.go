@@ -16,6 +16,9 @@ import (
 const (
 	roundPeriod = 500 * time.Millisecond
 	askPeriod   = time.Second
+	guardPeriod = 2 * time.Second
+	// judgePeriod is how often urbd's findings are fetched. It is below newsPatience, so a finding is seen twice before it is told.
+	judgePeriod = 10 * time.Second
 	retryPeriod = 15 * time.Second // A repair that has failed waits so long.
 	apiLimit    = 10 * time.Second
 	// newsPatience keeps what passes quickly out of a claim's events.
@@ -40,6 +43,7 @@ type news struct {
 
 // Watch looks at all volumes again and again, until ctx ends.
 func (c *Controller) Watch(ctx context.Context) {
+	c.locateWitness(ctx)
 	for r := (&watch{Controller: c, told: map[string]news{}}); ctx.Err() == nil; _ = pause.For(ctx, roundPeriod) {
 		r.round(ctx)
 	}
@@ -47,40 +51,64 @@ func (c *Controller) Watch(ctx context.Context) {
 
 func (r *watch) round(ctx context.Context) {
 	r.timers.Begin(time.Now())
-	w, all, claims, term := r.world(), r.cluster.Volumes(), r.cluster.Claims(), r.leading()
-	for _, n := range w {
-		if n.Topology != "" {
-			r.start("ask "+n.Name, func() {
-				next := time.Now().Add(askPeriod - roundPeriod/2)
-				r.ask(n)
-				_ = pause.For(ctx, time.Until(next))
-			})
-		}
-	}
-	wishes := r.wishes()
+	w, all, term := r.world(), r.cluster.Volumes(), r.leading()
+	r.askAll(ctx, w)
+	u, wishes := r.usage(all), r.wishes()
 	for _, v := range all {
 		if v.ID == "" {
 			continue
 		}
-		claim := claims[v.ID]
-		pods := r.cluster.Pods(claim.String())
-		for _, node := range decide.Lost(v, w, &r.timers, r.FailOverAfter) {
-			r.failOver(ctx, v.ID, node, claim, pods)
+		claim, wishes := u.claims[v.ID], u.wishes(v, wishes)
+		overdue, lost := decide.OverdueOf(v, w, wishes.Pods, &r.timers, r.RebuildAfter), decide.Lost(v, w, &r.timers, r.FailOverAfter)
+		for _, node := range lost {
+			r.failOver(ctx, v.ID, node, claim, r.cluster.Pods(claim.String()))
 		}
-		overdue := decide.OverdueOf(v, w, &r.timers, r.RebuildAfter)
+		if term != nil || len(lost) > 0 && len(wishes.Pods) > 0 { // The leader may have died with that node, and the pod needs a label to start.
+			r.label(ctx, v, w, wishes.Pods, overdue)
+		}
 		if term == nil {
 			continue
 		}
-		r.label(term, v, w, pods)
-		r.tellCondition(term, v, w, claim)
+		r.tellCondition(term, v, w, claim, wishes.Pods)
 		if decide.Next(v, w, all, wishes, overdue).Action != decide.Nothing {
 			r.repair(term, v.ID, claim, overdue)
 		}
 	}
 	if term != nil {
-		r.mindUnowned(term, w, all, claims)
+		r.mindUnowned(term, w, all, u.claims)
+		r.guard(term)
 	}
-	maps.DeleteFunc(r.told, func(id string, _ news) bool { return claims[id].Name == "" })
+	maps.DeleteFunc(r.told, func(id string, _ news) bool { return u.claims[id].Name == "" })
+}
+
+// askAll begins the questions that are due.
+func (r *watch) askAll(ctx context.Context, w decide.World) {
+	every := func(period time.Duration, key string, job func()) {
+		r.start(key, func() {
+			next := time.Now().Add(period - roundPeriod/2)
+			job()
+			_ = pause.For(ctx, time.Until(next))
+		})
+	}
+	every(judgePeriod, "locate the witness", func() { r.locateWitness(ctx) })
+	for _, n := range w {
+		if n.Topology != "" {
+			every(askPeriod, "ask "+n.Name, func() { r.ask(n) })
+		}
+		if n.Report != nil {
+			every(judgePeriod, "judge "+n.Name, func() { r.judge(ctx, n) })
+		}
+	}
+}
+
+// guard has each drain wait while a volume needs its node.
+func (c *Controller) guard(term context.Context) {
+	c.call(term, "guard", func(ctx context.Context) error {
+		defer func() { _ = pause.For(term, guardPeriod) }()
+		return c.cluster.Guard(ctx, func(has map[string]decide.Guard) map[string]decide.Guard {
+			return decide.Guards(c.cluster.Volumes(), c.world(), has)
+		})
+	})
 }
 
 // call makes requests to the API server in the background. The next round asks again for what has failed.
@@ -138,13 +166,13 @@ func (c *Controller) isNews(id string) bool {
 	return !isTold
 }
 
-func (c *Controller) label(ctx context.Context, v *volume.Volume, w decide.World, pods []Pod) {
+func (c *Controller) label(ctx context.Context, v *volume.Volume, w decide.World, pods []decide.Pod, overdue decide.Overdue) {
 	if v.Phase != volume.Ready && v.Phase != volume.Deleting || w.Overtaken(v) != nil || w.Dispute(v) != "" {
 		return
 	}
+	wanted := decide.MayRun(v, w, pods, overdue)
 	for _, n := range w {
-		hasPod := slices.ContainsFunc(pods, func(p Pod) bool { return p.Node == n.Name })
-		if mayRun := decide.MayRun(v, w, n.Name, hasPod); mayRun != slices.Contains(n.Labels, v.ID) {
+		if mayRun := slices.Contains(wanted, n.Name); mayRun != slices.Contains(n.Labels, v.ID) {
 			c.setLabel(ctx, n.Name, v.ID, mayRun)
 		}
 	}
@@ -154,8 +182,9 @@ func (c *Controller) setLabel(ctx context.Context, node, id string, isSet bool) 
 	c.call(ctx, "label "+node+" "+id, func(ctx context.Context) error { return c.cluster.Label(ctx, node, id, isSet) })
 }
 
-func (r *watch) tellCondition(ctx context.Context, v *volume.Volume, w decide.World, claim Claim) {
-	level, text := decide.Condition(v, w)
+func (r *watch) tellCondition(ctx context.Context, v *volume.Volume, w decide.World, claim Claim, pods []decide.Pod) {
+	level, message := decide.Condition(v, w, pods)
+	text := decide.Gist(v, w, pods)
 	last, wasUnwell := r.told[v.ID]
 	isNew := text != last.text || time.Since(last.at) > newsPeriod
 	if claim.Name == "" || v.Phase != volume.Ready || !r.timers.Lasts(v.ID, "", text, isNew && (level != health.OK || wasUnwell), newsPatience) {
@@ -165,7 +194,7 @@ func (r *watch) tellCondition(ctx context.Context, v *volume.Volume, w decide.Wo
 		delete(r.told, v.ID)
 	}
 	reason := map[health.Level]string{health.OK: "VolumeHealthy", health.Warning: "VolumeDegraded", health.Critical: "VolumeUnavailable"}[level]
-	go r.tell(ctx, v.ID, claim, Event{level != health.OK, reason, text})
+	go r.tell(ctx, v.ID, claim, Event{level != health.OK, reason, message})
 }
 
 // mindUnowned adopts the volumes that have a PersistentVolume and no Secret, and removes the labels of volumes that are gone.
@@ -215,7 +244,8 @@ func (c *Controller) takeNextStep(ctx context.Context, id string, claim Claim, o
 	case step.Action == decide.Replace:
 		c.tell(ctx, id, claim, Event{true, "Rebuilding", step.Why})
 		return nil
-	case step.Action == decide.Apply: // A node takes part in one rebuild at a time.
+	case step.Action == decide.Apply && !slices.ContainsFunc(c.usage(nil).podsOf(v), func(p Pod) bool { return p.IsStuck }):
+		// A node takes part in one rebuild at a time, unless a pod waits for it.
 		var keys []string
 		for _, m := range v.Members {
 			keys = append(keys, "rebuild on "+m.Node)
@@ -237,9 +267,7 @@ func (c *Controller) chooseStep(ctx context.Context, v *volume.Volume, w decide.
 	if err != nil {
 		return decide.Step{}, err
 	}
-	wishes := c.wishes()
-	wishes.Siblings = c.siblings(v.Claim, all)
-	step := decide.Next(v, w, all, wishes, overdue)
+	step := decide.Next(v, w, all, c.usage(all).wishes(v, c.wishes()), overdue)
 	if step.Action == decide.Replace {
 		err = c.take(ctx, v, w, step)
 	}

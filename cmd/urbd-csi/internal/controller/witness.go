@@ -1,7 +1,9 @@
 package controller
 
 import (
+	"context"
 	"fmt"
+	"net"
 
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/decide"
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
@@ -23,7 +25,29 @@ func (c *Controller) witness() (*volume.Witness, error) {
 // wishes returns what holds for the repairs of all volumes.
 func (c *Controller) wishes() decide.Wishes {
 	witness, err := c.witness()
-	return decide.Wishes{Witness: witness, KeepsWitness: err != nil}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return decide.Wishes{Witness: witness, WitnessAddresses: c.witnessAddresses, KeepsWitness: err != nil}
+}
+
+// locateWitness notes the addresses of the witness. The last ones count while its name cannot be resolved.
+func (c *Controller) locateWitness(ctx context.Context) {
+	host, _, err := net.SplitHostPort(c.Witness)
+	if err != nil {
+		return // There is no witness.
+	}
+	ctx, cancel := context.WithTimeout(ctx, reportLimit)
+	defer cancel()
+	found, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+	if err != nil {
+		return
+	}
+	for i := range found {
+		found[i] = found[i].Unmap()
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.witnessAddresses = found
 }
 
 // witnessOptions returns the options with which init or apply give a volume the witness of its record.

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
-	"github.com/urbd/urbd/internal/health"
 )
 
 const gib = 1 << 30
@@ -93,7 +92,12 @@ func (s *scene) kill(node string) {
 	s.w[node].Report = nil
 }
 
-func (s *scene) failDisk(node string) { s.copy(node).IsGood, s.copy(node).HasFailed = false, true }
+func (s *scene) failDisk(node string) {
+	s.copy(node).IsGood, s.copy(node).HasFailed = false, true
+	for _, m := range without(s.v.Members, node) {
+		s.copy(m.Node).Peers[node] = volume.Peer{IsConnected: true}
+	}
+}
 
 func layoutOf(members []volume.Member) string {
 	var words []string
@@ -112,10 +116,10 @@ func (s *scene) nextAfter(d time.Duration) string {
 	var overdue Overdue
 	for _, now := range []time.Duration{0, d} {
 		t.Begin(time.Time{}.Add(now))
-		overdue = OverdueOf(s.v, s.w, &t, 30*time.Minute)
+		overdue = OverdueOf(s.v, s.w, s.wishes.Pods, &t, 30*time.Minute)
 	}
 	step := Next(s.v, s.w, []*volume.Volume{s.v}, s.wishes, overdue)
-	text := []string{"nothing", "store", "replace", "tell", "apply", "remove", "trim", "forget"}[step.Action] + " " + step.Node
+	text := []string{"nothing", "store", "replace", "tell", "apply", "remove", "trim", "forget", "evict"}[step.Action] + " " + step.Node
 	if step.Volume != nil {
 		text += fmt.Sprint(step.Volume.Phase, " ", layoutOf(step.Volume.Members))
 		if w := step.Volume.Witness; step.Volume.HasWitness() {
@@ -187,6 +191,39 @@ func TestNext(t *testing.T) {
 		{"a token that cannot be read", "", 0, func(s *scene) { s.pair(); s.wishes = Wishes{KeepsWitness: true} }, "nothing"},
 		{"a tie-breaker stays beside a witness", "", 0, func(s *scene) { s.wishes.Witness = &volume.Witness{Address: "far:7788"} }, "nothing"},
 
+		{"the witness runs on the only spare node", "", time.Hour, func(s *scene) { s.pairBeside("c"); s.kill("b") }, "replace ready A C"},
+		{"which replaces a disk", "", time.Hour, func(s *scene) { s.pairBeside("c"); s.failDisk("b") }, "replace ready A C b"},
+		{"there is another one", "d", time.Hour, func(s *scene) { s.pairBeside("c"); s.kill("b") }, "replace ready A D far:7788/1"},
+		{"it does not come back to its node", "", 0, func(s *scene) { s.pairBeside("b"); s.v.Witness = nil; s.settle("A B"); delete(s.w, "c") }, "nothing"},
+
+		{"a pod that no member can run", "d", 0, func(s *scene) { s.stuck("d") }, "replace ready A B d"},
+		{"while a member is away", "d", 0, func(s *scene) { s.kill("a"); s.stuck("d") }, "replace ready B c D"},
+		{"which its other claim is joining already", "d", 0, func(s *scene) {
+			other := s.another("A B c")
+			other.Members[2].Node, other.Members[2].Host, other.Changing = "d", "d", true
+			s.stuck("d", other)
+		}, "replace ready A B d"},
+		{"beside a witness", "", 0, func(s *scene) { s.pair(); s.stuck("c") }, "replace ready B C far:7788/1"},
+		{"a pod that the tie-breaker can run", "d", time.Hour, func(s *scene) { s.stuck("cd") }, "nothing"},
+		{"a pod that no node can run", "d", time.Hour, func(s *scene) { s.stuck("") }, "nothing"},
+		{"its other claim is elsewhere", "d e f", 0, func(s *scene) { s.stuck("abcdef", s.another("D E f")) }, "nothing"},
+		{"where it has to go", "d e f", 0, func(s *scene) { s.stuck("def", s.another("D E f")) }, "replace ready A B d"},
+		{"or where another pod has that", "d e f", 0, func(s *scene) {
+			other := s.another("D E f")
+			s.w.Copy("e", other.ID).IsPrimary = true
+			s.stuck("abcdef", other)
+		}, "replace ready A B e"},
+		{"too few copies", "d", 0, func(s *scene) { s.v.Copies = 3 }, "replace ready A B C"},
+		{"the data follow a pod", "", time.Hour, func(s *scene) { s.runsOn("c", "c") }, "replace ready a B C"},
+		{"but not at once", "", time.Second, func(s *scene) { s.runsOn("c", "c") }, "nothing"},
+		{"nor one that can go to them", "", time.Hour, func(s *scene) { s.runsOn("c", "bc") }, "nothing"},
+
+		{"a node is emptied", "d", 0, func(s *scene) { s.w["b"].IsEvacuated = true }, "replace ready A c D"},
+		{"its pod goes first", "d", 0, func(s *scene) { s.runsOn("a", "abcd"); s.w["a"].IsEvacuated = true }, "evict a"},
+		{"unless that can run nowhere else", "d", 0, func(s *scene) { s.runsOn("a", "a"); s.w["a"].IsEvacuated = true }, "nothing"},
+		{"no node can take its place", "", 0, func(s *scene) { s.w["b"].IsEvacuated = true }, "nothing"},
+		{"it waits for a resync", "d", 0, func(s *scene) { s.w["c"].IsEvacuated, s.copy("b").IsGood = true, false }, "nothing"},
+
 		{"a spare node without the volume group", "d", time.Hour, func(s *scene) { s.v.Group = "vg"; s.kill("b") }, "nothing"},
 		{"one with it", "d", time.Hour, func(s *scene) {
 			s.v.Group = "vg"
@@ -253,37 +290,6 @@ func TestLost(t *testing.T) {
 	}
 }
 
-func TestLabelsAndCondition(t *testing.T) {
-	for name, c := range map[string]struct {
-		change func(*scene)
-		podOn  string
-		labels string
-		level  health.Level
-	}{
-		"all is well":              {func(*scene) {}, "a", "ab", health.OK},
-		"a dead node":              {func(s *scene) { s.kill("a") }, "a", "b", health.Warning},
-		"a silent agent":           {func(s *scene) { s.w["b"].Report = nil }, "a", "ab", health.Warning},
-		"a resync":                 {func(s *scene) { s.copy("b").IsGood = false }, "a", "a", health.Warning},
-		"a drain of the last disk": {func(s *scene) { s.kill("a"); s.w["b"].IsCordoned = true }, "", "bc", health.Warning},
-		"a pod on the tie-breaker": {func(*scene) {}, "c", "abc", health.OK},
-		"a pair":                   {(*scene).pair, "a", "ab", health.OK},
-		"without its witness":      {func(s *scene) { s.pair(); s.copy("b").Witness.IsConnected = false }, "a", "ab", health.Warning},
-		"nobody answers":           {func(s *scene) { s.w["a"].Report, s.w["b"].Report, s.w["c"].Report = nil, nil, nil }, "a", "ab", health.Critical},
-	} {
-		s, labels := newScene("d"), ""
-		s.w["a"].Labels, s.w["b"].Labels, s.w["d"].Labels = []string{s.v.ID}, []string{s.v.ID}, []string{s.v.ID}
-		c.change(s)
-		for _, n := range s.w.Sorted() {
-			if MayRun(s.v, s.w, n.Name, n.Name == c.podOn) {
-				labels += n.Name
-			}
-		}
-		if level, text := Condition(s.v, s.w); labels != c.labels || level != c.level {
-			t.Errorf("%s: the labels are on %q, want %q; %v (%s), want %v", name, labels, c.labels, level, text, c.level)
-		}
-	}
-}
-
 func TestPlace(t *testing.T) {
 	other := func(layout string, size int64) *volume.Volume {
 		s := &scene{v: newVolume("other"), w: emptyWorld("a b c d")}
@@ -305,10 +311,16 @@ func TestPlace(t *testing.T) {
 			h.Siblings = append(h.Siblings, other("B D c", gib))
 			return nil
 		}, "B D c"},
-		"two nodes":     {"a b", func(World, *Wishes) []*volume.Volume { return nil }, "Add a node"},
-		"no ublk":       {"a b c", func(w World, _ *Wishes) []*volume.Volume { w["b"].Report.Unfit = "Load ublk."; return nil }, "b: Load ublk."},
-		"one host name": {"a b c", func(w World, _ *Wishes) []*volume.Volume { w["c"].Report.Host = "A"; return nil }, "c: Another node calls itself"},
-		"no room":       {"a b c", func(World, *Wishes) []*volume.Volume { return []*volume.Volume{other("A B c", 9*gib)} }, "Free some space"},
+		"a tainted node": {"a b c", func(w World, _ *Wishes) []*volume.Volume {
+			w["b"].IsClosed, w["b"].Report.Free = true, 99*gib
+			return nil
+		}, "A C b"},
+		"a pod's selector":    {"a b c d", func(_ World, h *Wishes) []*volume.Volume { h.Pods = []Pod{{CanRun: among("cd")}}; return nil }, "C D a"},
+		"a node that is down": {"a b c", func(w World, _ *Wishes) []*volume.Volume { w["a"].Report = nil; return nil }, "B C <nil>"},
+		"two nodes":           {"a b", func(World, *Wishes) []*volume.Volume { return nil }, "Add a node"},
+		"no ublk":             {"a b c", func(w World, _ *Wishes) []*volume.Volume { w["b"].Report.Unfit = "Load ublk."; return nil }, "b: Load ublk."},
+		"one host name":       {"a b c", func(w World, _ *Wishes) []*volume.Volume { w["c"].Report.Host = "A"; return nil }, "c: Another node calls itself"},
+		"no room":             {"a b c", func(World, *Wishes) []*volume.Volume { return []*volume.Volume{other("A B c", 9*gib)} }, "Free some space"},
 	} {
 		w, wishes := emptyWorld(c.nodes), Wishes{}
 		all := c.change(w, &wishes)

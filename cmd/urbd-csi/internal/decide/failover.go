@@ -53,20 +53,3 @@ func Lost(v *volume.Volume, w World, t *Timers, patience time.Duration) (nodes [
 	}
 	return nodes
 }
-
-// MayRun reports whether a node should have the label that lets it run the pods of a volume. hasPod says that one is there.
-func MayRun(v *volume.Volume, w World, node string, hasPod bool) bool {
-	m, c := v.Member(node), w.Copy(node, v.ID)
-	switch {
-	case m == nil || v.Phase != volume.Ready || w.IsAway(v, *m):
-		return false
-	case !c.IsQuorate():
-		return slices.Contains(w[node].Labels, v.ID) // Nothing is known against it.
-	case m.Disk && c.IsGood, hasPod, c.IsPrimary: // The kubelet looks at the label again when it mounts.
-		return true
-	}
-	return !slices.ContainsFunc(v.Members, func(other volume.Member) bool {
-		c := w.Copy(other.Node, v.ID)
-		return other.Disk && c.IsQuorate() && c.IsGood && !w[other.Node].IsCordoned
-	})
-}

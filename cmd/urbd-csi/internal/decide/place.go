@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -33,9 +34,11 @@ type Wishes struct {
 	First   string   // The topology of the pod's node.
 	// Siblings are the volumes of the same pod. After a fail-over the pod needs a node that has all of them.
 	Siblings []*volume.Volume
+	Pods     []Pod // Those that use the volume.
 
-	Witness      *volume.Witness // That of the cluster, or nil.
-	KeepsWitness bool            // It is not known, so each volume keeps what it has.
+	Witness          *volume.Witness // That of the cluster, or nil.
+	WitnessAddresses []netip.Addr
+	KeepsWitness     bool // It is not known, so each volume keeps what it has.
 }
 
 // FreeNumber returns a number that no Secret and no node has.
@@ -64,7 +67,10 @@ func Place(v *volume.Volume, w World, all []*volume.Volume, wishes Wishes) ([]vo
 	p := &placement{v: v, w: w, all: all, wishes: wishes}
 	for i := range membersOf(v) {
 		m, isFound := p.best(i < v.Copies)
-		if !isFound {
+		isAwaited := func(n *Node) bool { return n.Topology != "" && !w.Serves(n.Name) }
+		if !isFound && i == 2 && slices.ContainsFunc(w.Sorted(), isAwaited) { // The third member joins when a node is back.
+			break
+		} else if !isFound {
 			return nil, p.refusal(i < v.Copies)
 		}
 		p.chosen = append(p.chosen, m)
@@ -132,6 +138,10 @@ func (p *placement) objection(n *Node, withDisk bool) string {
 	switch {
 	case n.Trouble() != "":
 		return n.Trouble()
+	case n.IsEvacuated:
+		return "It is being emptied."
+	case p.v.HasWitness() && p.hostsWitness(n):
+		return "The witness runs there, so it would have two votes. Run the witness on another machine."
 	case n.Report.Copies[p.v.ID] != nil:
 		return "It has not been cleaned of this volume yet."
 	case slices.ContainsFunc(p.chosen, func(m volume.Member) bool { return strings.EqualFold(m.Host, n.Report.Host) }):
@@ -185,6 +195,15 @@ func NewSector(v *volume.Volume, w World) int {
 	return volume.SmallSector
 }
 
+// hostsWitness reports whether the witness of the cluster runs on a node that answers.
+func (p *placement) hostsWitness(n *Node) bool {
+	return slices.ContainsFunc(p.wishes.WitnessAddresses, func(a netip.Addr) bool { return a == n.Address || slices.Contains(n.Report.Addresses, a) })
+}
+
+func memberOn(n *Node, withDisk bool) volume.Member {
+	return volume.Member{Node: n.Name, Host: n.Report.Host, Address: n.Peering(), Disk: withDisk}
+}
+
 func (p *placement) isChosen(n *Node) bool {
 	return slices.ContainsFunc(p.chosen, func(m volume.Member) bool { return m.Node == n.Name })
 }
@@ -196,7 +215,7 @@ func (p *placement) best(withDisk bool) (m volume.Member, isFound bool) {
 		return m, false
 	}
 	n := slices.MinFunc(nodes, func(a, b *Node) int { return slices.Compare(p.drawbacks(a, withDisk), p.drawbacks(b, withDisk)) })
-	return volume.Member{Node: n.Name, Host: n.Report.Host, Address: n.Peering(), Disk: withDisk}, true
+	return memberOn(n, withDisk), true
 }
 
 // drawbacks returns what speaks against a node, the weightiest first.
@@ -212,7 +231,7 @@ func (p *placement) drawbacks(n *Node, withDisk bool) []int64 {
 	if withDisk {
 		load = -Free(n, p.all, p.v.Group)
 	}
-	return []int64{apart, count(n.Topology != p.wishes.First), count(n.IsCordoned), sameZone, load}
+	return []int64{count(!firstPod(p.wishes.Pods).fits(n)), apart, count(n.Topology != p.wishes.First), count(n.IsCordoned), sameZone, load}
 }
 
 func count(holds bool) int64 {

@@ -14,6 +14,10 @@ const (
 	failurePatience = 30 * time.Second
 	// creationPatience ends a creation that does not succeed, or for which nobody asks any more.
 	creationPatience = 10 * time.Minute
+	// startPatience lets the scheduler try the nodes with disks first.
+	startPatience = 3 * time.Second
+	// remotePatience keeps the data from following a pod that only passes by.
+	remotePatience = time.Minute
 )
 
 // An Action is what a Step does.
@@ -29,6 +33,7 @@ const (
 	Remove         // takes all of the volume off Node
 	Trim           // takes the disk off Node, which stays a member
 	Forget         // removes the labels and the Secret
+	Evict          // ends the pods on Node, which is being emptied
 )
 
 // A Step is the next thing to do for a volume.
@@ -43,10 +48,16 @@ type Step struct {
 type Overdue struct {
 	Members  []string
 	Creation bool
+	Start    bool // A pod finds no node, although the volume is free.
+	Remote   bool // A pod runs on a node without a disk, and cannot run on one that has its data.
 }
 
 // OverdueOf finds the members that should be replaced. A cordoned node is away by somebody's will.
-func OverdueOf(v *volume.Volume, w World, t *Timers, patience time.Duration) (o Overdue) {
+func OverdueOf(v *volume.Volume, w World, pods []Pod, t *Timers, patience time.Duration) (o Overdue) {
+	pod, user := firstPod(pods), w.User(v)
+	o.Start = t.Lasts(v.ID, "", "start", pod.IsStuck && user == "", startPatience)
+	isRemote := user != "" && pod.Node == user && !v.HasDisk(user) && pod.fits(w[user]) && !w.hasHome(v, pod, true)
+	o.Remote = t.Lasts(v.ID, user, "remote", isRemote, min(patience, remotePatience))
 	for _, m := range v.Members {
 		n, isAway := w[m.Node], w.IsAway(v, m)
 		hasFailed := t.Lasts(v.ID, m.Node, "failed", w.hasFailed(v, m) || isAway && n == nil, min(patience, failurePatience))
@@ -83,7 +94,7 @@ func Next(v *volume.Volume, w World, all []*volume.Volume, wishes Wishes, overdu
 		return Step{Action: Store, Volume: next}
 	}
 	p := &placement{v: v, w: w, all: all, wishes: wishes}
-	for _, decide := range []func(Overdue) Step{p.follow, p.replace, p.changeWitness, p.converge, p.complete, p.clean} {
+	for _, decide := range []func(Overdue) Step{p.follow, p.replace, p.changeWitness, p.join, p.converge, p.complete, p.restock, p.evacuate, p.clean} {
 		if step := decide(overdue); step.Action != Nothing {
 			return step
 		}
@@ -130,8 +141,8 @@ func (p *placement) follow(Overdue) Step {
 // It needs no vote of the old witness, which may be lost.
 func (p *placement) changeWitness(Overdue) Step {
 	v, w, wanted := p.v, p.w, p.wishes.Witness
-	isAbsent := func(m volume.Member) bool { return !w.Serves(m.Node) || w.IsAway(v, m) }
-	if p.wishes.KeepsWitness || FitsWitness(v, wanted) || len(v.Members) != 2 || slices.ContainsFunc(v.Members, isAbsent) || !p.hasSource() {
+	isInTheWay := func(m volume.Member) bool { return !w.isPresent(v, m) || wanted != nil && p.hostsWitness(w[m.Node]) }
+	if p.wishes.KeepsWitness || FitsWitness(v, wanted) || len(v.Members) != 2 || slices.ContainsFunc(v.Members, isInTheWay) || !w.HasSource(v) {
 		return Step{}
 	}
 	next := v.Next()
@@ -148,24 +159,16 @@ func (p *placement) changeWitness(Overdue) Step {
 	return Step{Action: Replace, Volume: next, Why: m.Node + " joins as the tie-breaker, in the place of the witness."}
 }
 
-// hasSource reports whether a member that stays has the current data, and quorum.
-func (p *placement) hasSource() bool {
-	return slices.ContainsFunc(p.v.Members, func(m volume.Member) bool {
-		c := p.w.Copy(m.Node, p.v.ID)
-		return m.Disk && c.IsQuorate() && c.IsGood
-	})
-}
-
 // replace finds another node for what an overdue member had. Without a spare node, the tie-breaker gets the disk.
 func (p *placement) replace(overdue Overdue) Step {
 	v, w := p.v, p.w
 	for i, m := range v.Members {
 		isAway := w.IsAway(v, m)
-		if !slices.Contains(overdue.Members, m.Node) || !isAway && !w.hasFailed(v, m) || !p.hasSource() {
+		if !slices.Contains(overdue.Members, m.Node) || !isAway && !w.hasFailed(v, m) || !w.HasSource(v) {
 			continue
 		}
 		rest := slices.Delete(slices.Clone(v.Members), i, i+1)
-		if slices.ContainsFunc(rest, func(o volume.Member) bool { return !w.Serves(o.Node) || w.IsAway(v, o) }) {
+		if slices.ContainsFunc(rest, func(o volume.Member) bool { return !w.isPresent(v, o) }) {
 			continue
 		}
 		why := "The disk on " + m.Node + " has failed"
@@ -176,14 +179,13 @@ func (p *placement) replace(overdue Overdue) Step {
 		next.Changing, p.chosen = true, v.Members
 		// apply does not remove a Primary, so a node that may run the pod only loses its disk.
 		if spare, isFound := p.best(m.Disk); isFound && (isAway || w.Primary(v) != m.Node) {
-			next.Members = append(rest, spare)
-			next.Former = append(without(v.Former, spare.Node), m)
-			return Step{Action: Replace, Volume: next, Why: fmt.Sprintf("%s, so %s takes its place.", why, spare.Node)}
+			return p.exchange(m, spare, fmt.Sprintf("%s, so %s takes its place.", why, spare.Node))
 		}
-		heir := slices.IndexFunc(rest, func(o volume.Member) bool {
-			c := w.Copy(o.Node, v.ID)
-			return !o.Disk && c != nil && c.DiskSize == 0 && p.objectionToDisk(w[o.Node]) == ""
-		})
+		if spare, isFound := p.besideWitness(); isFound {
+			next.Witness, rest = &volume.Witness{}, append(rest, spare)
+			next.Former = without(next.Former, spare.Node)
+		}
+		heir := slices.IndexFunc(rest, func(o volume.Member) bool { return v.Member(o.Node) == nil || p.mayInherit(o) })
 		if !m.Disk || heir < 0 {
 			continue
 		}
@@ -198,6 +200,31 @@ func (p *placement) replace(overdue Overdue) Step {
 	return Step{}
 }
 
+// besideWitness returns the node on which a volume's witness runs, if that could have a disk. It would have two votes then, so
+// the volume has to give its witness up. A second copy is worth more.
+func (p *placement) besideWitness() (m volume.Member, isFound bool) {
+	if !p.v.HasWitness() {
+		return m, false
+	}
+	bare := *p
+	bare.wishes.WitnessAddresses = nil
+	m, isFound = bare.best(true)
+	return m, isFound && p.hostsWitness(p.w[m.Node])
+}
+
+// mayInherit reports whether a member without a disk can get one.
+func (p *placement) mayInherit(m volume.Member) bool {
+	c := p.w.Copy(m.Node, p.v.ID)
+	return !m.Disk && c != nil && c.DiskSize == 0 && !p.w[m.Node].IsEvacuated && p.objectionToDisk(p.w[m.Node]) == ""
+}
+
+// exchange returns the step that puts a new member in the place of another.
+func (p *placement) exchange(out, in volume.Member, why string) Step {
+	next := p.v.Next()
+	next.Members, next.Former, next.Changing = append(without(next.Members, out.Node), in), append(without(next.Former, in.Node), out), true
+	return Step{Action: Replace, Volume: next, Why: why}
+}
+
 func without(all []volume.Member, node string) []volume.Member {
 	return slices.DeleteFunc(slices.Clone(all), func(m volume.Member) bool { return m.Node == node })
 }
@@ -206,7 +233,7 @@ func without(all []volume.Member, node string) []volume.Member {
 func (p *placement) converge(overdue Overdue) Step {
 	v, w := p.v, p.w
 	for _, m := range v.Members {
-		if c := w.Copy(m.Node, v.ID); c != nil && (c.Record == nil && p.hasSource() || c.Record != nil && v.IsNewer(c.Record)) {
+		if c := w.Copy(m.Node, v.ID); c != nil && (c.Record == nil && w.HasSource(v) || c.Record != nil && v.IsNewer(c.Record)) {
 			return Step{Action: Tell, Node: m.Node}
 		}
 	}
@@ -218,7 +245,7 @@ func (p *placement) converge(overdue Overdue) Step {
 		c := w.Copy(m.Node, v.ID)
 		isDue = isDue || c == nil || !c.IsConfigured || w.hasFailed(v, m) && slices.Contains(overdue.Members, m.Node)
 	}
-	if isDue && p.hasSource() {
+	if isDue && w.HasSource(v) {
 		return Step{Action: Apply}
 	}
 	return Step{}
@@ -264,7 +291,7 @@ func (p *placement) clean(Overdue) Step {
 	return Step{}
 }
 
-// complete gives a tie-breaker to a volume that has lost one.
+// complete gives a third member to a volume that has only two. restock gives it a disk if one is missing.
 func (p *placement) complete(Overdue) Step {
 	if len(p.v.Members) >= membersOf(p.v) || !p.w.IsWhole(p.v) {
 		return Step{}
@@ -276,5 +303,5 @@ func (p *placement) complete(Overdue) Step {
 	}
 	next := p.v.Next()
 	next.Members, next.Former, next.Changing = append(next.Members, m), without(next.Former, m.Node), true
-	return Step{Action: Replace, Volume: next, Why: m.Node + " joins as the tie-breaker."}
+	return Step{Action: Replace, Volume: next, Why: m.Node + " joins as the third member."}
 }

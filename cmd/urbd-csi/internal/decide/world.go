@@ -4,7 +4,10 @@
 //	world.go      the nodes, and who is away
 //	records.go    which record counts
 //	place.go      the number and the members of a new volume
-//	failover.go   which nodes may run a pod, and which have lost their volume
+//	pods.go       which nodes may run a pod, and how a volume follows its pod
+//	failover.go   which nodes have lost their volume
+//	drain.go      which nodes must stay, and how one is emptied
+//	rescue.go     how a volume goes on from its last disk
 //	repair.go     what is rebuilt, cleaned and forgotten
 //	condition.go  what people are told
 //
@@ -23,15 +26,19 @@ import (
 
 // A Node is one of Kubernetes, with the word of its agent.
 type Node struct {
-	Name       string
-	Topology   string // The value of volume.NodeLabel. It is empty if no agent has ever run there.
-	Address    netip.Addr
-	Network    netip.Prefix // That of the replication, if it is not that of Address.
-	Zone       string
-	IsCordoned bool
-	Labels     []string // The ids of the volumes whose label it has.
+	Name        string
+	Topology    string // The value of volume.NodeLabel. It is empty if no agent has ever run there.
+	Address     netip.Addr
+	Network     netip.Prefix // That of the replication, if it is not that of Address.
+	Zone        string
+	IsCordoned  bool     // Somebody is about to drain it, or has done so.
+	IsDown      bool     // Kubernetes does not call it Ready.
+	IsEvacuated bool     // An administrator wants it to have no volumes.
+	IsClosed    bool     // A pod without tolerations and selectors cannot start there.
+	Labels      []string // The ids of the volumes whose label it has.
 
-	Report *volume.Report // It is nil if the agent does not answer.
+	Report   *volume.Report   // It is nil if the agent does not answer.
+	Findings *volume.Findings // It is nil if the agent has not been asked, or is too old for that.
 	// Refuses says that the machine lives, and that no agent listens there. That is so while its pod is replaced.
 	Refuses   bool
 	Silence   string // Why Report is nil.
@@ -114,6 +121,34 @@ func (w World) Primary(v *volume.Volume) string {
 		}
 	}
 	return ""
+}
+
+// User returns the node that serves a volume to its pods, or "". Unlike Primary it passes over a node that has been cut off.
+func (w World) User(v *volume.Volume) string {
+	for _, m := range v.Members {
+		for _, other := range v.Members {
+			c := w.Copy(other.Node, v.ID)
+			if c.IsQuorate() && (other == m && c.IsPrimary || c.Peers[m.Host].IsPrimary && c.Peers[m.Host].IsConnected) {
+				return m.Node
+			}
+		}
+	}
+	return ""
+}
+
+// HasSource reports whether a member has the current data, and quorum.
+func (w World) HasSource(v *volume.Volume) bool {
+	return slices.ContainsFunc(v.Members, func(m volume.Member) bool { return w.isSource(v, m) })
+}
+
+func (w World) isSource(v *volume.Volume, m volume.Member) bool {
+	c := w.Copy(m.Node, v.ID)
+	return m.Disk && c.IsQuorate() && c.IsGood
+}
+
+// isPresent reports whether a member can take part in a change.
+func (w World) isPresent(v *volume.Volume, m volume.Member) bool {
+	return w.Serves(m.Node) && !w.IsAway(v, m)
 }
 
 // IsAway reports whether the other members have quorum, and none of them reaches this one. A silent agent alone does not

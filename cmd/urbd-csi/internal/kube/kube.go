@@ -13,6 +13,7 @@ import (
 
 	coordination "k8s.io/api/coordination/v1"
 	core "k8s.io/api/core/v1"
+	policy "k8s.io/api/policy/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -32,13 +33,18 @@ const (
 	// failOverAnnotation, with the value "false", keeps a pod from being deleted.
 	failOverAnnotation = "urbd.github.io/fail-over"
 
+	// evacuateAnnotation, with the value "true", has all volumes leave a Node.
+	evacuateAnnotation = "urbd.github.io/evacuate"
+
 	byClaim = "claim"
 )
 
 // A Cluster is a controller.Cluster.
 type Cluster struct {
-	namespace    string
-	core, leases *rest.RESTClient
+	namespace             string
+	core, leases, budgets *rest.RESTClient
+	// GuardTemplate names the PodTemplate of the guards. Without one, nothing holds a drain.
+	GuardTemplate string
 
 	nodes, pods, volumes, secrets cache.Indexer
 }
@@ -48,7 +54,7 @@ var podIndexers = cache.Indexers{byClaim: func(o any) ([]string, error) { return
 // newCluster makes the clients, and no caches.
 func newCluster(config *rest.Config, namespace string) (*Cluster, error) {
 	scheme := runtime.NewScheme()
-	if err := errors.Join(core.AddToScheme(scheme), coordination.AddToScheme(scheme)); err != nil {
+	if err := errors.Join(core.AddToScheme(scheme), coordination.AddToScheme(scheme), policy.AddToScheme(scheme)); err != nil {
 		return nil, err
 	}
 	client := func(path string, version schema.GroupVersion) (*rest.RESTClient, error) {
@@ -60,6 +66,9 @@ func newCluster(config *rest.Config, namespace string) (*Cluster, error) {
 	c := &Cluster{namespace: namespace}
 	var err error
 	if c.core, err = client("/api", core.SchemeGroupVersion); err != nil {
+		return nil, err
+	}
+	if c.budgets, err = client("/apis", policy.SchemeGroupVersion); err != nil {
 		return nil, err
 	}
 	c.leases, err = client("/apis", coordination.SchemeGroupVersion)
@@ -95,11 +104,18 @@ func Connect(ctx context.Context, config *rest.Config, namespace string) (*Clust
 func slim(object any) (any, error) {
 	switch o := object.(type) {
 	case *core.Node:
-		o.ManagedFields, o.Annotations, o.Status = nil, nil, core.NodeStatus{Addresses: o.Status.Addresses}
+		conditions := slices.DeleteFunc(o.Status.Conditions, func(c core.NodeCondition) bool { return c.Type != core.NodeReady })
+		o.ManagedFields, o.Status = nil, core.NodeStatus{Addresses: o.Status.Addresses, Conditions: conditions}
+		maps.DeleteFunc(o.Annotations, func(key, _ string) bool { return key != evacuateAnnotation })
 	case *core.Pod:
-		o.ManagedFields, o.Labels, o.Status = nil, nil, core.PodStatus{Phase: o.Status.Phase}
+		conditions := slices.DeleteFunc(o.Status.Conditions, func(c core.PodCondition) bool { return c.Reason != core.PodReasonUnschedulable })
+		o.ManagedFields, o.Labels, o.Status = nil, nil, core.PodStatus{Phase: o.Status.Phase, Conditions: conditions}
 		maps.DeleteFunc(o.Annotations, func(key, _ string) bool { return key != failOverAnnotation })
-		o.Spec = core.PodSpec{NodeName: o.Spec.NodeName, Volumes: slices.DeleteFunc(o.Spec.Volumes, func(v core.Volume) bool { return v.PersistentVolumeClaim == nil })}
+		slimmed := core.PodSpec{NodeName: o.Spec.NodeName, Volumes: slices.DeleteFunc(o.Spec.Volumes, func(v core.Volume) bool { return v.PersistentVolumeClaim == nil })}
+		if len(slimmed.Volumes) > 0 {
+			slimmed.Tolerations, slimmed.NodeSelector, slimmed.Affinity = o.Spec.Tolerations, o.Spec.NodeSelector, o.Spec.Affinity
+		}
+		o.Spec = slimmed
 	}
 	return object, nil
 }
@@ -118,7 +134,8 @@ func claimsOf(p *core.Pod) (claims []string) {
 func (c *Cluster) Nodes() (all []decide.Node) {
 	for _, object := range c.nodes.List() {
 		o := object.(*core.Node)
-		n := decide.Node{Name: o.Name, Topology: o.Labels[volume.NodeLabel], Zone: o.Labels[core.LabelTopologyZone], IsCordoned: o.Spec.Unschedulable}
+		n := decide.Node{Name: o.Name, Topology: o.Labels[volume.NodeLabel], Zone: o.Labels[core.LabelTopologyZone], IsCordoned: isCordoned(o),
+			IsDown: !isReady(o), IsEvacuated: o.Annotations[evacuateAnnotation] == "true", IsClosed: !canRun(&core.Pod{}, o)}
 		for _, kind := range []core.NodeAddressType{core.NodeInternalIP, core.NodeExternalIP} {
 			for _, a := range o.Status.Addresses {
 				if a.Type == kind && !n.Address.IsValid() {
@@ -156,8 +173,13 @@ func (c *Cluster) Pods(claim string) (all []controller.Pod) {
 	found, _ := c.pods.ByIndex(byClaim, claim) // The index exists.
 	for _, object := range found {
 		p := object.(*core.Pod)
+		canRunOn := func(node string) bool {
+			n, exists, _ := c.nodes.GetByKey(node) // A cache has no errors.
+			return exists && canRun(p, n.(*core.Node))
+		}
 		all = append(all, controller.Pod{Namespace: p.Namespace, Name: p.Name, UID: string(p.UID), Node: p.Spec.NodeName, Claims: claimsOf(p),
-			MayMove: meta.GetControllerOf(p) != nil && p.Annotations[failOverAnnotation] != "false"})
+			MayMove: meta.GetControllerOf(p) != nil && p.Annotations[failOverAnnotation] != "false",
+			IsStuck: p.Spec.NodeName == "" && len(p.Status.Conditions) > 0, CanRun: canRunOn})
 	}
 	return all
 }
@@ -188,6 +210,20 @@ func (c *Cluster) DeletePod(ctx context.Context, p controller.Pod) error {
 	how.Preconditions = meta.NewUIDPreconditions(p.UID)
 	err := c.core.Delete().Namespace(p.Namespace).Resource("pods").Name(p.Name).Body(how).Do(ctx).Error()
 	if apierrors.IsConflict(err) {
+		return nil
+	}
+	return unlessGone(err)
+}
+
+// EvictPod ends that very pod as a drain does.
+func (c *Cluster) EvictPod(ctx context.Context, p controller.Pod) error {
+	body, err := jsonform.Marshal(map[string]any{"apiVersion": "policy/v1", "kind": "Eviction", "metadata": map[string]string{"name": p.Name},
+		"deleteOptions": map[string]any{"preconditions": map[string]string{"uid": p.UID}}})
+	if err != nil {
+		return err
+	}
+	q := c.core.Post().Namespace(p.Namespace).Resource("pods").Name(p.Name).SubResource("eviction").SetHeader("Content-Type", runtime.ContentTypeJSON)
+	if err = q.MaxRetries(0).Body(body).Do(ctx).Error(); apierrors.IsConflict(err) {
 		return nil
 	}
 	return unlessGone(err)

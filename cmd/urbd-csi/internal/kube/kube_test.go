@@ -155,3 +155,38 @@ func TestWhichPodsMayMove(t *testing.T) {
 		t.Errorf("%v, want %s", got, want)
 	}
 }
+
+func TestWhichNodesCanRunAPod(t *testing.T) {
+	controlPlane := core.Taint{Key: "node-role.kubernetes.io/control-plane", Effect: core.TaintEffectNoSchedule}
+	for name, c := range map[string]struct {
+		change func(*core.PodSpec, *core.Node)
+		want   bool
+	}{
+		"any node": {func(*core.PodSpec, *core.Node) {}, true},
+		"a taint":  {func(_ *core.PodSpec, n *core.Node) { n.Spec.Taints = []core.Taint{controlPlane} }, false},
+		"a soft one": {func(_ *core.PodSpec, n *core.Node) {
+			n.Spec.Taints = []core.Taint{{Key: "a", Effect: core.TaintEffectPreferNoSchedule}}
+		}, true},
+		"a cordon":    {func(_ *core.PodSpec, n *core.Node) { n.Spec.Unschedulable = true }, false},
+		"not ready":   {func(_ *core.PodSpec, n *core.Node) { n.Status.Conditions[0].Status = core.ConditionUnknown }, false},
+		"a selector":  {func(p *core.PodSpec, _ *core.Node) { p.NodeSelector = map[string]string{"disk": "slow"} }, false},
+		"that is met": {func(p *core.PodSpec, _ *core.Node) { p.NodeSelector = map[string]string{"disk": "fast"} }, true},
+		"a toleration": {func(p *core.PodSpec, n *core.Node) {
+			n.Spec.Taints, p.Tolerations = []core.Taint{controlPlane}, []core.Toleration{{Key: controlPlane.Key, Operator: core.TolerationOpExists}}
+		}, true},
+		"an affinity": {func(p *core.PodSpec, _ *core.Node) {
+			term := core.NodeSelectorTerm{MatchExpressions: []core.NodeSelectorRequirement{{Key: "gpu", Operator: core.NodeSelectorOpExists}}}
+			p.Affinity = &core.Affinity{NodeAffinity: &core.NodeAffinity{RequiredDuringSchedulingIgnoredDuringExecution: &core.NodeSelector{NodeSelectorTerms: []core.NodeSelectorTerm{term}}}}
+		}, false},
+	} {
+		n := &core.Node{Name: "a", Labels: map[string]string{"disk": "fast"}, Status: core.NodeStatus{Conditions: []core.NodeCondition{{Type: core.NodeReady, Status: core.ConditionTrue}}}}
+		p := &core.Pod{Namespace: "shop", Spec: core.PodSpec{Volumes: []core.Volume{{PersistentVolumeClaim: &core.PersistentVolumeClaimVolumeSource{ClaimName: "data"}}}}}
+		c.change(&p.Spec, n)
+		cluster := &Cluster{pods: cache.NewIndexer(cache.MetaNamespaceKeyFunc, podIndexers), nodes: cache.NewIndexer(cache.MetaNamespaceKeyFunc, nil)}
+		_, _ = slim(p) // It works in place, and never fails.
+		_, _ = slim(n)
+		if err := errors.Join(cluster.pods.Add(p), cluster.nodes.Add(n)); err != nil || cluster.Pods("shop/data")[0].CanRun("a") != c.want {
+			t.Errorf("%s: the answer is not %v (%v)", name, c.want, err)
+		}
+	}
+}

@@ -105,6 +105,13 @@ func (c *Client) Report(ctx context.Context, from Target) (r *volume.Report, err
 	return r, nil
 }
 
+// Findings asks an agent for urbd's judgement of its node.
+func (c *Client) Findings(ctx context.Context, from Target) (f *volume.Findings, err error) {
+	f = &volume.Findings{}
+	_, err = c.get(ctx, from, "findings", f)
+	return f, err
+}
+
 // Health returns what "urbdadm health" says of a volume on a node.
 func (c *Client) Health(ctx context.Context, from Target, id string) (text string, err error) {
 	_, err = c.get(ctx, from, "health/"+id, &text)

@@ -20,10 +20,12 @@ type Verb string
 
 // The verbs.
 const (
-	Keep   Verb = "keep"   // stores the record, and makes or enlarges the disk
-	Format Verb = "format" // makes the file system of a new volume
-	Trim   Verb = "trim"   // removes the disk of a tie-breaker
-	Remove Verb = "remove" // removes all of the volume
+	Keep    Verb = "keep"    // stores the record, and makes or enlarges the disk
+	Format  Verb = "format"  // makes the file system of a new volume
+	Trim    Verb = "trim"    // removes the disk of a tie-breaker
+	Remove  Verb = "remove"  // removes all of the volume
+	Force   Verb = "force"   // promotes the node with the last disk, without quorum
+	Unforce Verb = "unforce" // demotes it again, unless the volume is mounted
 )
 
 const (
@@ -35,6 +37,7 @@ const (
 // An Agent answers the controller.
 type Agent interface {
 	Report() (*volume.Report, error)
+	Findings(ctx context.Context) (*volume.Findings, error)
 	Do(ctx context.Context, verb Verb, v *volume.Volume) error
 	// Health returns what "urbdadm health" says of a volume.
 	Health(ctx context.Context, id string) string
@@ -78,6 +81,7 @@ func handler(node string, a Agent) http.Handler {
 		})
 	}
 	route("GET /v1/report", func(http.ResponseWriter, *http.Request) (any, error) { return a.Report() })
+	route("GET /v1/findings", func(_ http.ResponseWriter, r *http.Request) (any, error) { return a.Findings(r.Context()) })
 	route("GET /v1/health/{id}", func(_ http.ResponseWriter, r *http.Request) (any, error) {
 		return a.Health(r.Context(), r.PathValue("id")), nil
 	})

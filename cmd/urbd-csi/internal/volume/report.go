@@ -44,9 +44,10 @@ type Copy struct {
 	IsPrimary    bool            `json:"primary"`
 	HasQuorum    bool            `json:"quorum"`
 	MayPromote   bool            `json:"mayPromote"`
-	IsGood       bool            `json:"good"`       // The disk is UpToDate.
-	IsTieBreaker bool            `json:"tieBreaker"` // It is meant to have no disk.
-	HasFailed    bool            `json:"failed"`     // It is meant to have a disk, and has none.
+	IsGood       bool            `json:"good"`           // The disk is UpToDate.
+	HasData      bool            `json:"data,omitempty"` // The disk has all data of some moment, which may be old.
+	IsTieBreaker bool            `json:"tieBreaker"`     // It is meant to have no disk.
+	HasFailed    bool            `json:"failed"`         // It is meant to have a disk, and has none.
 	Size         int64           `json:"size"`
 	Sector       int             `json:"sector,omitempty"` // The option block-size.
 	Peers        map[string]Peer `json:"peers,omitempty"`  // By their hosts.
@@ -66,35 +67,38 @@ func (c *Copy) IsReady() bool { return c != nil && c.Record != nil && c.Record.P
 // IsQuorate reports whether the node is among most of the members. c may be nil.
 func (c *Copy) IsQuorate() bool { return c != nil && c.IsUp && c.HasQuorum }
 
-// Condition says how the volume is, as this node sees it. c may be nil.
-func (c *Copy) Condition() (health.Level, string) {
+// Findings are what urbd's own judgement says on a node, and what the agent adds about the file systems.
+type Findings struct {
+	Problems []string             `json:"problems,omitempty"` // They concern the whole node.
+	Volumes  map[string][]Finding `json:"volumes,omitempty"`  // By the volumes' ids.
+	// Harms say for some volumes why "urbdadm may-stop" refuses.
+	Harms map[string]string `json:"harms,omitempty"`
+	// Unknown says why there is no judgement. It is empty if there is one.
+	Unknown string `json:"unknown,omitempty"`
+}
+
+// A Finding is one trouble of a volume, as one node sees it.
+type Finding struct {
+	Kind   health.Kind  `json:"kind"`
+	Level  health.Level `json:"level"`
+	Reason string       `json:"reason"`
+	Lately bool         `json:"lately,omitempty"` // It tells of the last minutes, and its cause may be over.
+}
+
+// The kinds that the agent adds to urbd's.
+const (
+	NotMounted    health.Kind = "not-mounted" // The last try to give a pod the volume has failed.
+	BadFileSystem health.Kind = "bad-file-system"
+	PoolFull      health.Kind = "pool-full"
+)
+
+// Of returns the findings of a volume. f may be nil.
+func (f *Findings) Of(id string) []Finding {
 	switch {
-	case c == nil || !c.IsUp:
-		return health.Critical, "The volume is not up on this node, so its I/O waits."
-	case !c.HasQuorum:
-		return health.Critical, "This node does not reach most of the volume's nodes, so its I/O waits."
-	case !c.IsPrimary:
-		return health.Critical, "Another node has taken the volume over, so its I/O fails here."
-	case c.HasFailed:
-		return health.Warning, "The disk of this node has failed, so the data come over the network."
+	case f == nil:
+		return nil
+	case f.Unknown != "":
+		return []Finding{{Kind: health.NotChecked, Level: health.Warning, Reason: f.Unknown}}
 	}
-	good := 0
-	if c.IsGood {
-		good++
-	}
-	for _, p := range c.Peers {
-		if !p.IsConnected {
-			return health.Warning, "One of the volume's nodes is away, and the loss of another one would stop its I/O."
-		}
-		if p.IsGood {
-			good++
-		}
-	}
-	if c.Witness != nil && !c.Witness.IsConnected {
-		return health.Warning, "The witness is away, and the loss of one of the volume's nodes would stop its I/O."
-	}
-	if c.Record != nil && good < c.Record.Copies {
-		return health.Warning, "One of the volume's copies is not current."
-	}
-	return health.OK, ""
+	return f.Volumes[id]
 }

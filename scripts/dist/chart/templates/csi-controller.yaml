@@ -39,6 +39,8 @@ spec:
         {{- include "urbd.controllerSelector" . | nindent 8 }}
       annotations:
         kubectl.kubernetes.io/default-container: controller
+        prometheus.io/scrape: "true"
+        prometheus.io/port: "9945"
     spec:
       serviceAccountName: {{ $name }}
       enableServiceLinks: false
@@ -65,12 +67,16 @@ spec:
             - --agent-port={{ .Values.csi.agent.port }}
             - {{ printf "--fail-over-after=%v" .Values.csi.controller.failOverAfter | quote }}
             - {{ printf "--rebuild-after=%v" .Values.csi.controller.rebuildAfter | quote }}
+            - --guard-template={{ include "urbd.name" . }}-csi-guard
+            - --metrics=:9945
             {{- if not $tls.controllerSecret }}
             - --make-certificates={{ include "urbd.name" . }}-csi
             {{- end }}
             {{- with $witness.address }}
             - {{ printf "--witness=%v" . | quote }}
             {{- end }}
+          ports:
+            - {name: metrics, containerPort: 9945}
           {{- with .Values.csi.replicationNetwork }}
           # The commands that an administrator runs in this container need it too.
           env:

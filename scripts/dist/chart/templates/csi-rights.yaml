@@ -15,6 +15,10 @@ metadata:
 rules:
   - {apiGroups: [""], resources: [secrets], verbs: [get, list, watch, create, update, delete]}
   - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [get, create, update]}
+  # For the guards, which hold a drain.
+  - {apiGroups: [""], resources: [podtemplates], verbs: [get]}
+  - {apiGroups: [""], resources: [pods], verbs: [create, patch]}
+  - {apiGroups: [policy], resources: [poddisruptionbudgets], verbs: [get, create, update]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -30,6 +34,8 @@ rules:
   # For a fail-over.
   - {apiGroups: [""], resources: [nodes], verbs: [get, list, watch, patch]}
   - {apiGroups: [""], resources: [pods], verbs: [list, watch, delete]}
+  # For a node that is being emptied.
+  - {apiGroups: [""], resources: [pods/eviction], verbs: [create]}
 {{- range $kind := list "Role" "ClusterRole" }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -45,7 +51,7 @@ subjects:
 {{- end }}
 {{- if .Capabilities.APIVersions.Has "admissionregistration.k8s.io/v1/ValidatingAdmissionPolicy" }}
 ---
-# A role cannot say which part of a Node may be patched, or which pods may be deleted. This policy does.
+# A role cannot say which part of a Node may be patched, or which pods may be made and deleted. This policy does.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -54,7 +60,7 @@ spec:
   matchConstraints:
     resourceRules:
       - {apiGroups: [""], apiVersions: [v1], resources: [nodes], operations: [UPDATE]}
-      - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [DELETE]}
+      - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [CREATE, UPDATE, DELETE]}
   matchConditions:
     - name: controller
       expression: request.userInfo.username == "system:serviceaccount:{{ .Release.Namespace }}:{{ $name }}"
@@ -64,18 +70,27 @@ spec:
   validations:
     - message: urbd's controller may change only the labels of its volumes on a Node
       expression: >-
-        request.operation != "UPDATE" ||
+        request.resource.resource != "nodes" ||
         object.spec == oldObject.spec &&
         object.metadata.?annotations == oldObject.metadata.?annotations &&
         object.metadata.?finalizers == oldObject.metadata.?finalizers &&
         object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences &&
         variables.old.all(k, k.startsWith("volume.urbd.github.io/") || k in variables.new) &&
         variables.new.all(k, k.startsWith("volume.urbd.github.io/") || k in variables.old && variables.old[k] == variables.new[k])
-    - message: urbd's controller may delete only pods that have an owner and a claim
+    - message: urbd's controller may delete only pods that have an owner and a claim, and its guards
       expression: >-
         request.operation != "DELETE" ||
+        request.namespace == "{{ .Release.Namespace }}" && "urbd.github.io/guard" in variables.old ||
         has(oldObject.metadata.ownerReferences) &&
         oldObject.spec.?volumes.orValue([]).exists(v, has(v.persistentVolumeClaim) || has(v.ephemeral))
+    - message: urbd's controller may make and change only its guards, which have no privileges
+      expression: >-
+        request.resource.resource != "pods" || request.operation == "DELETE" ||
+        "urbd.github.io/guard" in variables.new && (request.operation == "CREATE" || "urbd.github.io/guard" in variables.old) &&
+        !has(object.spec.volumes) && !has(object.spec.initContainers) && !object.spec.?hostNetwork.orValue(false) &&
+        !object.spec.?hostPID.orValue(false) && !object.spec.?hostIPC.orValue(false) &&
+        object.spec.containers.all(c, !has(c.ports) && !c.securityContext.?privileged.orValue(false) && c.securityContext.runAsNonRoot &&
+          !c.securityContext.allowPrivilegeEscalation && !has(c.securityContext.capabilities.add))
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

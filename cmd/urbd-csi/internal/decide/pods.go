@@ -1,0 +1,203 @@
+package decide
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
+)
+
+// A Pod is one that uses a volume. The zero value stands for a pod that may come.
+type Pod struct {
+	Node    string // It is empty until the pod is scheduled.
+	MayMove bool   // Its owner makes it anew, and it has not opted out.
+	IsStuck bool   // The scheduler has found no node for it.
+	// CanRun goes by taints, selectors and readiness. If it is nil, the pod has no tolerations and no selectors.
+	CanRun  func(node string) bool
+	Volumes []*volume.Volume // All of ours that it uses.
+}
+
+// fits reports whether the pod could start on a node, which may be nil, if that had its volumes.
+func (p Pod) fits(n *Node) bool {
+	if n == nil || n.IsEvacuated {
+		return false
+	}
+	if p.CanRun == nil {
+		return !n.IsClosed && !n.IsCordoned
+	}
+	return p.CanRun(n.Name)
+}
+
+// firstPod returns the pod by whose needs the nodes are chosen. One that waits for a node goes first.
+func firstPod(pods []Pod) Pod {
+	if i := slices.IndexFunc(pods, func(p Pod) bool { return p.Node == "" }); i >= 0 {
+		return pods[i]
+	} else if len(pods) > 0 {
+		return pods[0]
+	}
+	return Pod{}
+}
+
+func hasPodOn(pods []Pod, node string) bool {
+	return slices.ContainsFunc(pods, func(p Pod) bool { return p.Node == node })
+}
+
+// hasHome reports whether a pod can run on a member that has all its volumes, or withDisk good disks of them.
+func (w World) hasHome(v *volume.Volume, p Pod, withDisk bool) bool {
+	return slices.ContainsFunc(v.Members, func(m volume.Member) bool {
+		lacks := func(o *volume.Volume) bool {
+			there := o.Member(m.Node)
+			if there == nil || w.IsAway(o, *there) {
+				return true
+			} else if withDisk {
+				return !w.isSource(o, *there)
+			}
+			return w.isUsedBeside(o, m.Node)
+		}
+		return p.fits(w[m.Node]) && !lacks(v) && !slices.ContainsFunc(p.Volumes, lacks)
+	})
+}
+
+// isUsedBeside reports whether a pod has a volume on another node than this one.
+func (w World) isUsedBeside(v *volume.Volume, node string) bool {
+	user := w.User(v)
+	return user != "" && user != node
+}
+
+// MayRun returns the nodes that should have the label which lets them run the pods of a volume.
+func MayRun(v *volume.Volume, w World, pods []Pod, overdue Overdue) (nodes []string) {
+	if v.Phase != volume.Ready {
+		return nil
+	}
+	var holders, unknown, disks, others []string
+	user := w.User(v)
+	for _, m := range v.Members {
+		switch n := w[m.Node]; {
+		case n == nil || w.IsAway(v, m):
+		case m.Node == user || hasPodOn(pods, m.Node) && !n.IsDown: // The kubelet looks at the label again when it mounts.
+			holders = append(holders, m.Node)
+		case !w.Copy(m.Node, v.ID).IsQuorate():
+			if slices.Contains(n.Labels, v.ID) { // Nothing is known against it.
+				unknown = append(unknown, m.Node)
+			}
+		case w.isSource(v, m):
+			disks = append(disks, m.Node)
+		default:
+			others = append(others, m.Node)
+		}
+	}
+	switch {
+	case len(holders) > 0: // A second pod, as that of a rolling update, can have the volume only beside the first.
+		nodes = holders
+	case overdue.Start || !w.hasHome(v, firstPod(pods), true):
+		nodes = slices.Concat(disks, unknown, others)
+	default:
+		nodes = slices.Concat(disks, unknown)
+	}
+	if w.canLeave(firstPod(pods)) {
+		nodes = slices.DeleteFunc(nodes, func(node string) bool { return w[node].IsEvacuated })
+	}
+	return nodes
+}
+
+// canLeave reports whether another node than its own could run a pod.
+func (w World) canLeave(p Pod) bool {
+	for _, n := range w {
+		if n.Name != p.Node && p.fits(n) && w.Serves(n.Name) {
+			return true
+		}
+	}
+	return false
+}
+
+// join gives a pod that no member can run another node, which takes the place of a member. The pod need not wait for a
+// copy there, because a node serves the volume as soon as it is connected.
+func (p *placement) join(Overdue) Step {
+	v, w, pod := p.v, p.w, firstPod(p.wishes.Pods)
+	if !pod.IsStuck || w.User(v) != "" || !w.HasSource(v) || w.hasHome(v, pod, false) {
+		return Step{}
+	}
+	host := p.hostFor(pod)
+	if host == nil || v.Member(host.Name) != nil {
+		return Step{}
+	}
+	out := w.dispensable(v)
+	rest := without(v.Members, out.Node)
+	if v.Changing && !w.IsAway(v, out) || slices.ContainsFunc(rest, func(m volume.Member) bool { return !w.isPresent(v, m) }) {
+		return Step{}
+	}
+	return p.exchange(out, memberOn(host, out.Disk), fmt.Sprintf("No member can run its pod, so %s takes the place of %s.", host.Name, out.Node))
+}
+
+// dispensable returns the member that a volume misses least.
+func (w World) dispensable(v *volume.Volume) volume.Member {
+	worth := func(m volume.Member) []int64 {
+		return []int64{count(!w.IsAway(v, m)), count(m.Disk), count(w.isSource(v, m))}
+	}
+	return slices.MinFunc(v.Members, func(a, b volume.Member) int { return slices.Compare(worth(a), worth(b)) })
+}
+
+// hostFor returns the node that all volumes of a pod can have as a member, or nil. Each of them comes to the same node.
+func (p *placement) hostFor(pod Pod) (host *Node) {
+	var least []int64
+	volumes := append(slices.DeleteFunc(slices.Clone(pod.Volumes), func(o *volume.Volume) bool { return o.ID == p.v.ID || len(o.Members) == 0 }), p.v)
+	for _, n := range p.w.Sorted() {
+		var joins, lacksRoom int64
+		fits := pod.fits(n) && p.w.Serves(n.Name)
+		for _, v := range volumes {
+			other := &placement{v: v, w: p.w, all: p.all, wishes: p.wishes, chosen: v.Members}
+			switch m := v.Member(n.Name); {
+			case !fits || p.w.isUsedBeside(v, n.Name):
+				fits = false
+			case m != nil:
+				fits = v.Changing || !p.w.IsAway(v, *m) // It may be joining already.
+			default:
+				fits, joins, lacksRoom = other.objection(n, p.w.dispensable(v).Disk) == "", joins+1, lacksRoom+count(other.objectionToDisk(n) != "")
+			}
+		}
+		if drawbacks := []int64{joins, lacksRoom}; fits && (host == nil || slices.Compare(drawbacks, least) < 0) {
+			host, least = n, drawbacks
+		}
+	}
+	return host
+}
+
+// restock gives a member without a disk one: if the volume has too few, or if its pod runs there and nowhere with its data.
+func (p *placement) restock(overdue Overdue) Step {
+	v, w, user := p.v, p.w, p.w.User(p.v)
+	lacksDisk := disksOf(v) < v.Copies
+	if !lacksDisk && !overdue.Remote || !w.IsWhole(v) {
+		return Step{}
+	}
+	p.chosen = v.Members
+	next := v.Next()
+	next.Changing = true
+	var heir *volume.Member
+	for i, m := range next.Members { // The member that has joined last is the one that a pod has asked for.
+		if (lacksDisk || m.Node == user) && p.mayInherit(m) && (heir == nil || heir.Node != user) {
+			heir = &next.Members[i]
+		}
+	}
+	if heir != nil && lacksDisk {
+		heir.Disk = true
+		return Step{Action: Replace, Volume: next, Why: "It has too few copies, so " + heir.Node + " gets one."}
+	} else if heir != nil {
+		disks := slices.DeleteFunc(slices.Clone(v.Members), func(m volume.Member) bool { return !m.Disk })
+		pod := firstPod(p.wishes.Pods)
+		loser := slices.MinFunc(disks, func(a, b volume.Member) int { return int(count(pod.fits(w[a.Node])) - count(pod.fits(w[b.Node]))) })
+		heir.Disk, next.Member(loser.Node).Disk = true, false
+		return Step{Action: Replace, Volume: next, Why: fmt.Sprintf("Its pod runs on %s, so the copy of %s moves there.", user, loser.Node)}
+	}
+	idle := slices.IndexFunc(v.Members, func(m volume.Member) bool { return !m.Disk && m.Node != user && !hasPodOn(p.wishes.Pods, m.Node) })
+	if spare, isFound := p.best(true); lacksDisk && isFound && idle >= 0 {
+		return p.exchange(v.Members[idle], spare, "It has too few copies, so "+spare.Node+" gets one.")
+	}
+	return Step{}
+}
+
+func disksOf(v *volume.Volume) (disks int) {
+	for _, m := range v.Members {
+		disks += int(count(m.Disk))
+	}
+	return disks
+}

@@ -1,0 +1,82 @@
+package decide
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
+	"github.com/urbd/urbd/internal/prose"
+)
+
+// isLost reports whether a member has nothing of a volume any more: its Node is deleted, or it was installed anew.
+func (w World) isLost(v *volume.Volume, m volume.Member) bool {
+	c := w.Copy(m.Node, v.ID)
+	return w[m.Node] == nil || w.Answers(m.Node) && (c == nil || !c.IsConfigured)
+}
+
+func namesOf(members []volume.Member, fits func(volume.Member) bool) (nodes []string) {
+	for _, m := range members {
+		if fits(m) {
+			nodes = append(nodes, m.Node)
+		}
+	}
+	return nodes
+}
+
+// survivors returns the members whose disks have all data of some moment.
+func (w World) survivors(v *volume.Volume) []string {
+	return namesOf(v.Members, func(m volume.Member) bool {
+		c := w.Copy(m.Node, v.ID)
+		return m.Disk && c != nil && (c.HasData || c.IsGood)
+	})
+}
+
+// Rescue returns the node that a volume goes on from, and the next generation if members have to be replaced. chosen is the
+// node that the administrator has named, or "".
+func Rescue(v *volume.Volume, w World, all []*volume.Volume, wishes Wishes, chosen string) (node string, next *volume.Volume, _ error) {
+	isUnheard := func(m volume.Member) bool {
+		return !w.isLost(v, m) && (!w.Serves(m.Node) || !w.Copy(m.Node, v.ID).IsUp)
+	}
+	isLost := func(m volume.Member) bool { return w.isLost(v, m) }
+	survivors, unheard := w.survivors(v), namesOf(v.Members, isUnheard)
+	switch dispute := w.Dispute(v); {
+	case v.Phase != volume.Ready:
+		return "", nil, errors.New("it is being created or deleted. Wait for that")
+	case dispute != "":
+		return "", nil, errors.New(dispute)
+	case len(unheard) > 0:
+		return "", nil, fmt.Errorf("%s may still run, or have newer data. Bring back what you can, and delete the Node of each machine that is gone for good", prose.List(unheard, "and"))
+	case len(survivors) == 0:
+		return "", nil, errors.New("no node has a whole copy of it. Make a failed disk work again, or restore a backup into a new claim")
+	case chosen != "" && !slices.Contains(survivors, chosen):
+		return "", nil, fmt.Errorf("%q has no whole copy of it. Name %s", chosen, prose.List(survivors, "or"))
+	case chosen == "" && len(survivors) > 1 && !w.HasSource(v):
+		return "", nil, fmt.Errorf("%s have copies. Let them reach each other, or name the one that counts with --node", prose.List(survivors, "and"))
+	case !w.HasSource(v) && !slices.ContainsFunc(v.Members, isLost) && len(survivors) == disksOf(v):
+		return "", nil, errors.New("it has lost no node and no disk. Let its nodes reach each other")
+	}
+	if node = chosen; node == "" {
+		node = survivors[0]
+	}
+	next = v.Next()
+	p := &placement{v: v, w: w, all: all, wishes: wishes, chosen: slices.Clone(v.Members)}
+	for _, m := range v.Members {
+		if w[m.Node] != nil {
+			continue
+		}
+		next.Members, next.Former, next.Changing = without(next.Members, m.Node), append(next.Former, m), true
+		if spare, isFound := p.best(m.Disk); isFound {
+			next.Members, next.Former, p.chosen = append(next.Members, spare), without(next.Former, spare.Node), append(p.chosen, spare)
+		}
+	}
+	for i, m := range next.Members { // apply wants two disks.
+		if disksOf(next) < 2 && !m.Disk && p.objectionToDisk(w[m.Node]) == "" {
+			next.Members[i].Disk = true
+		}
+	}
+	if disksOf(next) < 2 || slices.Equal(next.Members, v.Members) {
+		next = nil
+	}
+	return node, next, nil
+}
