@@ -1,12 +1,12 @@
-// Package backup copies frozen views of a resource into a folder, here or on another machine.
+// Package backup copies frozen views of a resource into a place: a folder, here or on another machine, or a repository of restic.
 //
 //	view.View --> sender: read, hash, compare --> link: zstd, ssh --> folder.Writer --> qcow2
+//	          --> restic.Writer: a tree of pieces, through FUSE --> restic
 //
-// docs/internals/backup.md has the folder's format, and the reasons for it.
+// docs/internals/backup.md has both formats, and the reasons for them.
 package backup
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/internal/backup/folder"
-	"github.com/urbd/urbd/internal/backup/link"
+	"github.com/urbd/urbd/internal/backup/restic"
 	"github.com/urbd/urbd/internal/view"
 )
 
@@ -79,6 +79,9 @@ const (
 	Copying    Step = "copying"
 	CatchingUp Step = "copying what has changed meanwhile"
 	Pruning    Step = "reading back and pruning"
+
+	// Waiting may come at any time, and from any goroutine. It has no total, and only says that restic is making progress.
+	Waiting Step = "waiting for restic"
 )
 
 // Result is what a backup has done. Newest and Name are also set after an error, if the folder was reached and is the resource's.
@@ -96,6 +99,7 @@ type Result struct {
 	FolderID string
 	Healed   bool     // The state before was damaged, and this one is whole.
 	Damaged  []string // These states of the folder are damaged.
+	Warning  string   // What has failed, although the backup is good.
 }
 
 // mostMends is how often a backup begins again because a bad sector that it has met was mended, or because of errOvertaken or
@@ -112,6 +116,9 @@ func (m metDamage) Unwrap() error { return m.error }
 
 // Run makes one backup. If that turns out to stand on damaged blocks, it makes a second one, which heals them.
 func Run(ctx context.Context, o Options) (Result, error) {
+	if err := folder.CheckSnapshotName(o.Snapshot); o.Snapshot != "" && err != nil {
+		return Result{}, err
+	}
 	for mends, mayHeal := 0, true; ; mends++ {
 		r, err := o.runOnce(ctx)
 		_, isDamaged := errors.AsType[metDamage](err)
@@ -136,16 +143,14 @@ func (o Options) runOnce(ctx context.Context) (r Result, err error) {
 	if err != nil {
 		return r, err
 	}
-	w, err := o.Place.openWriter(ctx, known, o.Stderr)
+	w, err := o.openWriter(ctx, known)
 	if err != nil {
 		return r, o.Place.explain(err)
 	}
 	err = o.run(ctx, w, known, &r)
-	if c, isFar := w.(*link.Client); isFar {
-		r.Sent = c.Sent()
-	}
+	r.Sent = sent(w)
 	switch {
-	case errors.Is(err, folder.ErrOlder):
+	case errors.Is(err, folder.ErrOlder), errors.Is(err, restic.ErrDoubted):
 		err = fmt.Errorf("%w: %w", ErrNotFit, err)
 	case errors.Is(err, ErrForeign), errors.Is(err, ErrDamaged):
 		r.Newest, r.Name = time.Time{}, "" // That state is no backup of this resource to rely on.
@@ -172,19 +177,13 @@ func (o *Options) run(ctx context.Context, w writer, known string, r *Result) er
 	if newest := status.Newest; newest != nil && IsNameOf(o.Resource, newest.Resource) {
 		r.Newest, r.Name = newest.Time, newest.Name()
 	}
-	if o.Snapshot != "" { // No other sender takes the name while we have the folder.
-		l, err := o.Place.List(ctx, o.Stderr)
-		if err = cmp.Or(err, folder.CheckSnapshotName(o.Snapshot), l.CheckNewSnapshot(o.Snapshot)); err != nil {
-			return err
-		}
-	}
 	if err := w.Verify(ctx, o.progressOf(Checking)); err != nil {
 		return err
 	}
 	if err := o.send(ctx, w, status, r); err != nil {
 		return err
 	}
-	state, err := w.Commit()
+	state, err := w.Commit(ctx)
 	if err != nil {
 		return err
 	}
@@ -196,12 +195,7 @@ func (o *Options) run(ctx context.Context, w writer, known string, r *Result) er
 	case left.Damage != "":
 		return metDamage{fmt.Errorf("%w: %s: %s. Check the disk of the folder", ErrDamaged, r.Name, left.Damage)}
 	}
-	if o.Snapshot != "" { // The state is whole, and is still the newest.
-		if _, err := o.Place.Hold(ctx, r.Name, folder.SnapshotHolder(o.Snapshot), o.Stderr); err != nil {
-			return fmt.Errorf("the state %s is stored, but has not got its name: %w", r.Name, err)
-		}
-	}
-	r.Kept, r.Damaged = left.Kept, left.Damaged
+	r.Kept, r.Damaged, r.Warning = left.Kept, left.Damaged, left.Warning
 	r.Healed = status.Newest != nil && (status.Newest.Damage != "" || slices.Contains(left.Damaged, status.Newest.Name()))
 	return nil
 }

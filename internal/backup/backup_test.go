@@ -191,7 +191,7 @@ func TestRefusals(t *testing.T) {
 		}
 		expectState(t, p, "", stored)
 
-		w, err := p.openWriter(t.Context(), "", nil)
+		w, err := (&Options{Place: p}).openWriter(t.Context(), "")
 		must(t, err)
 		if _, err := n.try(p, func(o *Options) { o.OpenView = nil }); !errors.Is(err, ErrBusy) {
 			t.Errorf("a second sender gets %v", err)
@@ -393,6 +393,11 @@ func TestParsePlace(t *testing.T) {
 		"vault:a b; $(c):d":              {Host: "vault", Path: "a b; $(c):d"},
 		"me@vault.example:/a":            {Host: "me@vault.example", Path: "/a"},
 		"me@[2001:db8::1]:/a":            {Host: "me@2001:db8::1", Path: "/a"},
+		"[restic]:/a":                    {Host: "restic", Path: "/a"},
+		"restic:/a":                      {Restic: "/a"},
+		"restic:s3:https://h:9000/b":     {Restic: "s3:https://h:9000/b"},
+		"restic:rest:https://me:pw@h/":   {},
+		"restic:":                        {},
 		"-oProxyCommand=x:/a":            {},
 		"vault;x:/a":                     {},
 		"vault:":                         {},

@@ -36,6 +36,7 @@ func PlaceOf(resource string) (_ Place, isKnown bool, _ error) {
 // AtHome returns the place that a home names. A node reaches its own folder without ssh, unless a schedule says otherwise.
 func AtHome(h *farcopy.Home, isRepeated bool) (Place, error) {
 	p, err := ParsePlace(h.Place)
+	p.Keys = h.Keys
 	p.isHere = !isRepeated && filepath.IsAbs(p.Path) && remote.IsThisMachine(p.Host)
 	return p, err
 }

@@ -15,8 +15,9 @@ import (
 
 // known returns the note of the folder, with an ID.
 func (o *Options) known(id string) kept.FolderNote {
-	place := Place{Host: o.Place.Host, Path: filepath.Clean(o.Place.Path)}
-	if whole, err := filepath.Abs(place.Path); err == nil && place.Host == "" {
+	place := o.Place
+	place.Path = filepath.Clean(place.Path)
+	if whole, err := filepath.Abs(place.Path); err == nil && place.IsLocalFolder() {
 		place.Path = whole
 	}
 	return kept.FolderNote{Resource: o.Resource, Folder: place.String(), ID: id}

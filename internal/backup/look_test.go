@@ -20,7 +20,7 @@ func TestLook(t *testing.T) {
 		expect(0, false)
 		must(t, os.Mkdir(p.Path, 0o700))
 		expect(0, false)
-		w, err := p.openWriter(t.Context(), "", nil)
+		w, err := (&Options{Place: p}).openWriter(t.Context(), "")
 		must(t, err)
 		expect(0, true)
 		must(t, w.Close())

@@ -24,7 +24,6 @@ func (o *Options) send(ctx context.Context, w writer, status folder.Status, r *R
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrNotFit, err)
 	}
-	lacksChanges := func(v view.Volume) bool { _, isKnown := v.Changes(); return !isKnown }
 	hasSecondPass := o.Snapshot == "" && slices.ContainsFunc(first.Volumes(), lacksChanges)
 	if hasSecondPass {
 		first.Thaw()
@@ -64,28 +63,31 @@ func (o *Options) pass(ctx context.Context, w writer, v view.Source, step Step, 
 	if !info.HasQuorum {
 		return fmt.Errorf("%w: it has no quorum, so its data may be old. Run the backup on a node that has quorum", ErrNotFit)
 	}
-	q := folder.Request{Keep: o.Keep, Force: o.Force, AnyDate: o.AnyDate, IsUrgent: o.IsUrgent, Origin: o.Origin, Attachments: o.Attachments, IsSecondPass: step == CatchingUp,
+	q := folder.Request{Keep: o.Keep, Force: o.Force, AnyDate: o.AnyDate, Snapshot: o.Snapshot, IsUrgent: o.IsUrgent, Origin: o.Origin, Attachments: o.Attachments, IsSecondPass: step == CatchingUp,
 		Resource: o.Resource, Node: o.Node, Time: info.Time.UTC(), Mark: info.Mark, FormerNames: kept.FormerNames(folders.VarLib, o.Resource)}
-	s := &sender{w: w, from: v, progress: o.progressOf(step), result: r}
 	for _, volume := range v.Volumes() {
 		q.Volumes = append(q.Volumes, folder.Volume{Number: volume.Number(), Size: volume.Size(), Lineage: volume.Lineage()})
-		s.total += volume.Size()
 	}
 	if err := w.Begin(ctx, q, o.progressOf(Checking)); err != nil {
 		return err
 	}
-	for _, volume := range v.Volumes() {
-		if err := s.sendVolume(ctx, volume); errors.Is(err, ErrDamaged) {
-			return metDamage{err}
-		} else if err != nil {
-			return err
-		}
+	read, err := w.Store(ctx, v, o.progressOf(step))
+	r.Read, r.HasReadAll = r.Read+read, r.HasReadAll || slices.ContainsFunc(v.Volumes(), lacksChanges)
+	if errors.Is(err, ErrDamaged) {
+		return metDamage{err}
 	}
-	return nil
+	return err
+}
+
+func lacksChanges(v view.Volume) bool {
+	_, isKnown := v.Changes()
+	return !isKnown
 }
 
 func (o *Options) viewOptions(status folder.Status, since string) view.Options {
-	return view.Options{Resource: o.Resource, Scratch: o.Scratch, ScratchLimit: o.ScratchLimit, Follower: status.ID, Since: since, Once: true, Force: o.Force}
+	// restic reads whole pieces, in an order of its own.
+	return view.Options{Resource: o.Resource, Scratch: o.Scratch, ScratchLimit: o.ScratchLimit, Follower: status.ID, Since: since,
+		Once: o.Place.Restic == "", GivesWay: true, Force: o.Force}
 }
 
 // openView opens a view whose changes are all that the folder lacks.

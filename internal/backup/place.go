@@ -10,17 +10,32 @@ import (
 
 	"github.com/urbd/urbd/internal/backup/block"
 	"github.com/urbd/urbd/internal/backup/confined"
+	"github.com/urbd/urbd/internal/backup/farcopy"
 	"github.com/urbd/urbd/internal/backup/folder"
 	"github.com/urbd/urbd/internal/backup/link"
 	"github.com/urbd/urbd/internal/pattern"
 )
 
-// A Place is where a backup's folder is.
+// A Place is where the states of a resource are: a folder, or a repository of restic.
 type Place struct {
 	Host string // It is as ssh takes it, with or without a user. It is empty for this machine.
 	Path string
 
+	Restic string        // As restic's --repo takes it. If it is not empty, Host and Path are.
+	Keys   *farcopy.Keys // They open the repository. If this is nil, those that this node remembers are taken.
+
 	isHere bool // Host is this machine, which needs no ssh.
+}
+
+// IsLocalFolder reports whether the place is a folder without a host.
+func (p Place) IsLocalFolder() bool { return p.Host == "" && p.Restic == "" }
+
+// Kind returns what messages call the place.
+func (p Place) Kind() string {
+	if p.Restic != "" {
+		return "repository"
+	}
+	return "folder"
 }
 
 // isFar reports whether ssh leads to the folder.
@@ -34,8 +49,12 @@ var (
 // maxHostName is not a part of the pattern hostName. A counted repetition of all letters takes 10 MB to compile.
 const maxHostName = 255
 
-// ParsePlace reads [HOST:]FOLDER. As for scp, a colon behind a slash is a part of the path, and an IPv6 address has brackets.
+// ParsePlace reads [HOST:]FOLDER or restic:REPOSITORY. As for scp, a colon behind a slash is a part of the path, and an IPv6
+// address has brackets. So has a host that is called restic.
 func ParsePlace(text string) (Place, error) {
+	if location, isRestic := strings.CutPrefix(text, farcopy.ResticPrefix); isRestic {
+		return parseRestic(location)
+	}
 	p := Place{Path: text}
 	host, path, isFar := strings.Cut(text, ":")
 	if m := bracketed().FindStringSubmatch(text); m != nil {
@@ -57,9 +76,11 @@ func ParsePlace(text string) (Place, error) {
 func (p Place) String() string {
 	user := p.Host[:strings.LastIndexByte(p.Host, '@')+1]
 	switch {
+	case p.Restic != "":
+		return farcopy.ResticPrefix + p.Restic
 	case p.Host == "":
 		return p.Path
-	case strings.Contains(p.Host, ":"):
+	case strings.Contains(p.Host, ":"), p.Host+":" == farcopy.ResticPrefix:
 		return user + "[" + p.Host[len(user):] + "]:" + p.Path
 	}
 	return p.Host + ":" + p.Path
@@ -71,20 +92,6 @@ func (p Place) explain(err error) error {
 		return nil
 	}
 	return fmt.Errorf("%s: %w", p, err)
-}
-
-// writer is a folder.Writer here or on another machine.
-type writer interface {
-	Status() folder.Status
-	Verify(context.Context, folder.Progress) error
-	Alive() error
-	Begin(context.Context, folder.Request, folder.Progress) error
-	BeginVolume() (stored int64, err error)
-	Compare([]block.Run, block.Hash) ([]block.Hash, error)
-	Put(*block.Batch) error
-	Commit() (folder.State, error)
-	Prune(context.Context, folder.Progress) (folder.Pruned, error)
-	Close() error
 }
 
 // A Reader reads one state.
@@ -139,17 +146,16 @@ func (p Place) connect(ctx context.Context, stderr io.Writer, first func(*link.C
 	return c, nil
 }
 
-// openWriter is folder.OpenWriter.
-func (p Place) openWriter(ctx context.Context, known string, stderr io.Writer) (writer, error) {
-	if p.isFar() {
-		return p.connect(ctx, stderr, func(c *link.Client) error { return c.OpenWriter(p.Path, known) })
-	}
-	w, dir, err := folder.OpenWriter("", p.Path, known)
-	return localWriter{w, dir}, err
-}
-
 // Open opens the state that has a name or a number, or with "" the newest one. ssh writes its messages to stderr.
 func (p Place) Open(ctx context.Context, state string, stderr io.Writer) (Reader, error) {
+	if p.Restic != "" {
+		repository, err := p.repository(nil)
+		if err != nil {
+			return nil, err
+		}
+		r, err := repository.NewReader(ctx, state)
+		return r, p.explain(err)
+	}
 	if p.isFar() {
 		c, err := p.connect(ctx, stderr, func(c *link.Client) error { return c.NewReader(p.Path, state) })
 		return comparingReader{c}, p.explain(err)
@@ -170,6 +176,17 @@ func (p Place) Open(ctx context.Context, state string, stderr io.Writer) (Reader
 func (p Place) Do(ctx context.Context, o folder.Order, progress folder.Progress, stderr io.Writer) (out folder.Outcome, err error) {
 	if progress == nil {
 		progress = func(_, _ int64) {}
+	}
+	if p.Restic != "" {
+		repository, err := p.repository(nil)
+		if err != nil {
+			return out, err
+		}
+		out, err = repository.Do(ctx, o)
+		return out, p.explain(err)
+	}
+	if o.Task == folder.Watch {
+		o.Task = folder.Look
 	}
 	if !p.isFar() {
 		out, err = folder.Do(ctx, "", p.Path, o, progress)

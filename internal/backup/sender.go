@@ -17,11 +17,11 @@ const window = 16
 
 // A sender sends volumes to a folder. Each batch is read, hashed and compared in a goroutine of its own, and is put in its turn.
 type sender struct {
-	w           writer
+	w           blockWriter
 	from        view.Source
 	progress    folder.Progress
 	done, total int64 // done has the bytes of the volumes that are behind.
-	result      *Result
+	read        int64 // These bytes have been read from the view.
 	spare       []*job
 	stored      int64 // The folder has only zeroes of the present volume from this block on.
 }
@@ -51,8 +51,7 @@ func (s *sender) sendVolume(ctx context.Context, v view.Volume) (err error) {
 		return err
 	}
 	s.stored = stored
-	changes, isKnown := v.Changes()
-	s.result.HasReadAll = s.result.HasReadAll || !isKnown
+	changes, _ := v.Changes()
 	var queue []*job
 	defer func() {
 		for _, j := range queue {
@@ -94,7 +93,7 @@ func (s *sender) put(v view.Volume, j *job) error {
 	}
 	end := min(j.wanted[len(j.wanted)-1].End()*block.Size, v.Size())
 	v.Release(end)
-	s.result.Read += int64(block.WithData(j.wanted)) * block.Size
+	s.read += int64(block.WithData(j.wanted)) * block.Size
 	s.progress(s.done+end, s.total)
 	s.spare = append(s.spare, j)
 	if len(j.batch.Runs) == 0 {
@@ -187,7 +186,7 @@ func outsideOfDoubt(extent block.Run, doubted []view.Range) block.Run {
 }
 
 // prepare reads the wanted blocks, and makes a batch of those that differ. The folder has only zeroes from the block stored on.
-func (j *job) prepare(from view.Source, v view.Volume, w writer, stored int64) error {
+func (j *job) prepare(from view.Source, v view.Volume, w blockWriter, stored int64) error {
 	b := &j.batch
 	b.Runs, b.Data = j.wanted, j.buffer[:block.WithData(j.wanted)*block.Size]
 	var ranges []view.Range

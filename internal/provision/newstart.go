@@ -209,6 +209,9 @@ func (p *plan) showWhatIsOff(w io.Writer) {
 		schedule := *s.setup.Schedule
 		schedule.Folder = s.Place.String()
 		fmt.Fprintf(w, "The repeated backup stays off. If the old site is gone, this goes on in its folder. Otherwise name a new one:\n  %s\n", printable(schedule.Command(name)))
+		if s.Place.Restic != "" {
+			fmt.Fprintln(w, "Add --password-file and --env-file to it, as you did here.")
+		}
 	}
 }
 

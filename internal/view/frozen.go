@@ -20,6 +20,7 @@ type frozen struct {
 	info      Info
 	volumes   []*volume
 	readsOnce bool
+	givesWay  bool
 	isThawed  bool
 	courtesy  courtesy
 	received  chan struct{} // It is closed when receive has ended.

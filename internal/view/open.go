@@ -43,7 +43,7 @@ func open(o Options) (*frozen, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &frozen{resource: o.Resource, conn: conn, broken: make(chan struct{}), received: make(chan struct{}), readsOnce: o.Once}
+	f := &frozen{resource: o.Resource, conn: conn, broken: make(chan struct{}), received: make(chan struct{}), readsOnce: o.Once, givesWay: o.Once || o.GivesWay}
 	in, err := f.greet(o, room)
 	if err != nil {
 		return nil, errors.Join(err, conn.Close(), f.closeFiles())

@@ -23,7 +23,9 @@ type Options struct {
 	// Once promises that the caller reads only what Volume.Changes lists, and calls Volume.Release as it goes on. Less has
 	// to be kept then. Such a reader also gives way to applications.
 	Once bool
-	// KeepsUp gives such a reader half of the disk's time, however busy that is, unless the view is thawed.
+	// GivesWay has a reader give way that cannot promise Once.
+	GivesWay bool
+	// KeepsUp gives a reader that gives way half of the disk's time, however busy that is, unless the view is thawed.
 	KeepsUp bool
 
 	// Force opens the view although its data may be old, or a scrub has found wrong blocks on the disk.

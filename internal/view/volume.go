@@ -88,7 +88,7 @@ func (v *volume) read(p []byte, offset int64, wanted []Range) error {
 
 // readUnchecked makes the three steps of a read, and returns the checksums that the second has brought.
 func (v *volume) readUnchecked(p []byte, offset int64) (sums protocol.Sums, err error) {
-	if read := func() error { return v.readDisk(p, offset) }; v.view.readsOnce {
+	if read := func() error { return v.readDisk(p, offset) }; v.view.givesWay {
 		err = v.view.courtesy.read(offset, v.view.broken, read)
 	} else {
 		err = read()

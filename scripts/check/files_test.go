@@ -85,6 +85,7 @@ var storesElsewhere = map[string]string{
 	"control/node/internal/netns":     "it is given its path",
 	"control/node/internal/syncorder": "the file is the whole node's",
 	"internal/backup/folder":          "a folder of backups is the user's",
+	"internal/backup/restic":          "a repository of restic is the user's",
 	"internal/backup/setup":           "a folder of backups is the user's",
 	"internal/notify/teller":          "it is given its path",
 	"internal/ondisk/verifies":        "it is given its path",

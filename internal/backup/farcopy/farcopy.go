@@ -2,7 +2,7 @@
 //
 //	/etc/urbd.d/NAME.backup.json   Schedule: where the backup goes, and how often. All nodes have it.
 //	/run/urbd/backup/NAME.json     Status: what this node knows of the folder, for health and the metrics.
-//	/var/lib/urbd/places/NAME.json Home: where the snapshots go if no backup is repeated.
+//	/var/lib/urbd/places/NAME.json Home: where the snapshots go if no backup is repeated, and the keys of a repository.
 package farcopy
 
 import (
@@ -44,13 +44,16 @@ func Unit(resource string) string { return "urbd-backup@" + resource + ".service
 
 // A Schedule says which backup is repeated.
 type Schedule struct {
-	Folder  string            `json:"folder"` // As on the command line: [HOST:]FOLDER.
+	Folder  string            `json:"folder"` // It is the place, as on the command line.
 	Seconds int64             `json:"every-seconds"`
 	Options map[string]string `json:"options,omitempty"` // The other options of the command, by their names.
 
 	// FolderID is that of the folder which this node has found there at first. Nodes that do not share a folder have
 	// different ones. It is empty in a schedule of 0.4, until the unit has seen a state.
 	FolderID string `json:"folder-id,omitempty"`
+
+	// IsRestic is true for a repository of restic. 0.5 would take that for a folder on a host called restic, and refuses this key.
+	IsRestic bool `json:"restic,omitempty"`
 }
 
 // optionNames are the keys of Schedule.Options. To pass over another one would be to act on a part of a rule.
@@ -172,6 +175,9 @@ func Look(resource string) *Backup {
 		return nil
 	} else if err := b.Check(); b.Unreadable == nil && err != nil {
 		b.Unreadable = scheduleFile.Refuse(Path(resource), err)
+	}
+	if path, has := strings.CutPrefix(b.Folder, ResticPrefix); has && !b.IsRestic { // It is of 0.5.
+		b.Folder = "[restic]:" + path
 	}
 	var status Status
 	if statusFile.Read(statusPath(resource), &status) == nil && status.Folder == b.Folder {

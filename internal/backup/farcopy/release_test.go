@@ -19,3 +19,17 @@ func TestStoredBy04(t *testing.T) {
 		t.Errorf("the status is read as %+v", s)
 	}
 }
+
+// To 0.5, restic was a host like any other.
+func TestHostThatIsCalledRestic(t *testing.T) {
+	defer func(dir string) { Dir = dir }(Dir)
+	Dir = t.TempDir()
+	for isRestic, want := range map[bool]string{false: "[restic]:/srv/backup", true: "restic:/srv/backup"} {
+		if err := Write("demo", &Schedule{Folder: "restic:/srv/backup", Seconds: 30, IsRestic: isRestic}); err != nil {
+			t.Fatal(err)
+		}
+		if b := Look("demo"); b.Folder != want {
+			t.Errorf("the schedule is read as %+v", b)
+		}
+	}
+}

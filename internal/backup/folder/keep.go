@@ -49,8 +49,8 @@ func (k Keep) String() string {
 	return fmt.Sprintf("--keep-last %d%s --keep-hourly %d --keep-daily %d --keep-weekly %d --keep-monthly %d", k.Last, minutely, k.Hourly, k.Daily, k.Weekly, k.Monthly)
 }
 
-// needed returns the numbers of the states that somebody needs. A damaged state never takes the place of a whole one.
-func (k Keep) needed(states []State) map[int64]bool {
+// Needed returns the numbers of the states that somebody needs. A damaged state never takes the place of a whole one.
+func (k Keep) Needed(states []State) map[int64]bool {
 	needed := k.kept(states)
 	maps.Copy(needed, k.kept(slices.DeleteFunc(slices.Clone(states), func(s State) bool { return s.Damage != "" })))
 	if whole := lastWhole(states); whole != nil {

@@ -15,6 +15,7 @@ type Task string
 // These are all tasks. Only Tend and Repair need the folder for themselves.
 const (
 	Look    Task = ""        // It changes nothing.
+	Watch   Task = "watch"   // It is Look, where IsBusy costs so much that Look leaves it out. A folder is never asked for it.
 	Create  Task = "create"  // It makes the folder and its catalog, if they are missing.
 	Hold    Task = "hold"    // The state stays until Holder releases it.
 	Release Task = "release" // It ends the hold of Holder, or all holds if that is empty.

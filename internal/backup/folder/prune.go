@@ -116,7 +116,7 @@ func (c *catalog) checkAgainst(dir *confined.Dir) error {
 		return nil
 	}
 	// 0.4 prunes after each backup, so only one state can be left over, unless a digit of the rule has changed.
-	needed, leftOver := c.Keep.needed(c.States), 0
+	needed, leftOver := c.Keep.Needed(c.States), 0
 	for _, s := range c.States {
 		if !needed[s.Number] {
 			if heads, err := lockHeads(dir, &s, true); err == nil {
@@ -243,7 +243,7 @@ func (w *Writer) prune(ctx context.Context, progress Progress) error {
 		}
 	}
 	// A state that goes may be the last one without some damage that nobody has seen yet.
-	needed, heirs := c.Keep.needed(c.States), map[int64]bool{}
+	needed, heirs := c.Keep.Needed(c.States), map[int64]bool{}
 	for i := 1; i < len(c.States); i++ {
 		if before, s := &c.States[i-1], &c.States[i]; !needed[before.Number] && before.Damage == "" && s.Damage == "" {
 			heirs[s.Number] = true
@@ -265,7 +265,7 @@ func (w *Writer) dropStates() error {
 	var locked heads
 	defer func() { locked.close() }()
 	states, layers := c.States, c.Layers
-	needed := c.Keep.needed(states)
+	needed := c.Keep.Needed(states)
 	for _, s := range states {
 		if needed[s.Number] {
 			continue

@@ -30,6 +30,9 @@ type Listing struct {
 
 	// IsTouched says that files of the newest state are not as they were left. The next backup reads them, and heals.
 	IsTouched bool `json:"touched,omitempty"`
+
+	// TakesSeveral says that the place keeps no sender out. IsBusy then means that some program is using it, and may miss a sender.
+	TakesSeveral bool `json:"-"`
 }
 
 // List reads what a folder holds.
@@ -40,7 +43,7 @@ func List(dir *confined.Dir) (Listing, error) {
 	if err != nil {
 		return Listing{}, err
 	}
-	l := Listing{c.ID, c.Keep, c.States, isBusy, c.ReadBack.IsOn, c.ReadBack.Ended, !isBusy && isTouched(dir, c)}
+	l := Listing{ID: c.ID, Keep: c.Keep, States: c.States, IsBusy: isBusy, ReadsBack: c.ReadBack.IsOn, ReadBack: c.ReadBack.Ended, IsTouched: !isBusy && isTouched(dir, c)}
 	// States share their blocks, so one failed check puts all in doubt until the next backup has read them.
 	for i := range l.States {
 		if s := &l.States[i]; len(c.suspects) > 0 {
@@ -68,7 +71,7 @@ func (l Listing) Removes(k Keep, next time.Time) []State {
 	if !next.IsZero() && len(states) > 0 {
 		states = append(states, State{Number: states[len(states)-1].Number + 1, Time: next, Whole: next})
 	}
-	before, after := l.Keep.needed(states), k.needed(states)
+	before, after := l.Keep.Needed(states), k.Needed(states)
 	return slices.DeleteFunc(states, func(s State) bool { return !before[s.Number] || after[s.Number] })
 }
 

@@ -28,7 +28,8 @@ type Request struct {
 	Force   bool  `json:"force"`             // The state is taken though it is older, or of another volume.
 	AnyDate bool  `json:"anyDate,omitempty"` // The state is taken though the newest one has a later date.
 
-	IsUrgent bool `json:"urgent,omitempty"` // Somebody waits for the state, so Prune leaves the pass over all blocks to the next backup.
+	Snapshot string `json:"-"`                // The name of a state that is a snapshot. A folder gets that as a hold, afterwards.
+	IsUrgent bool   `json:"urgent,omitempty"` // Somebody waits for the state, so Prune leaves the pass over all blocks to the next backup.
 
 	Origin string `json:"origin,omitempty"` // The data have started anew from the state of this name, in generations of their own.
 
@@ -58,6 +59,8 @@ type Pruned struct {
 	Kept    int      `json:"kept"`    // So many states does the folder have.
 	Damaged []string `json:"damaged"` // These of them are damaged.
 	Damage  string   `json:"damage"`  // It is that of the newest state.
+
+	Warning string `json:"-"` // What has failed, in a place where that leaves the backup good.
 }
 
 // A Writer adds one state to a folder, which it has for itself until Close. Its methods are called in this order:
@@ -271,8 +274,10 @@ func (w *Writer) beginSecondPass(q Request) error {
 	return nil
 }
 
-func (w *Writer) admit(q *Request) error {
-	c := w.catalog
+func (w *Writer) admit(q *Request) error { return q.Admit(w.catalog.Resource, w.catalog.newest()) }
+
+// Admit returns nil if a place may take the state. resource is the one that the place has, or "", and newest may be nil.
+func (q *Request) Admit(resource string, newest *State) error {
 	if err := q.Check(); err != nil {
 		return err
 	}
@@ -287,15 +292,14 @@ func (w *Writer) admit(q *Request) error {
 	switch {
 	case q.Force:
 		return nil
-	case c.Resource != "" && c.Resource != q.Resource && !slices.Contains(q.FormerNames, c.Resource):
-		return fmt.Errorf("%w: it has the resource %q. Choose another folder, or add --force if the resource has been renamed", ErrForeign, c.Resource)
-	case c.newest() != nil && c.newest().Name() == q.Origin:
-	case c.newest() != nil && q.AnyDate:
-		return (&Source{Time: c.newest().Time, Volumes: q.Volumes}).follows(c.newest())
-	case c.newest() != nil:
-		return q.follows(c.newest())
+	case resource != "" && resource != q.Resource && !slices.Contains(q.FormerNames, resource):
+		return fmt.Errorf("%w: it has the resource %q. Choose another folder, or add --force if the resource has been renamed", ErrForeign, resource)
+	case newest == nil || newest.Name() == q.Origin:
+		return nil
+	case q.AnyDate:
+		return (&Source{Time: newest.Time, Volumes: q.Volumes}).follows(newest)
 	}
-	return nil
+	return q.follows(newest)
 }
 
 // BeginVolume ends the present volume, and begins the next one of the Request. The folder has only zeroes from the block

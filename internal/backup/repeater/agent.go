@@ -13,6 +13,7 @@ import (
 	"github.com/urbd/urbd/internal/backup"
 	"github.com/urbd/urbd/internal/backup/farcopy"
 	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/restic"
 	"github.com/urbd/urbd/internal/proc/systemd"
 	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/internal/remote"
@@ -25,6 +26,7 @@ type step string
 
 const (
 	stepLook    step = "look"
+	stepKeys    step = "keys"  // Tell the keys of the repository, for a node that is new.
 	stepCheck   step = "check" // Try whether the unit could keep Schedule.
 	stepMake    step = "make"  // Make the folder of Schedule, unless it is there.
 	stepInstall step = "install"
@@ -35,6 +37,7 @@ type request struct {
 	Step     step
 	Resource string
 	Schedule *farcopy.Schedule
+	Keys     *farcopy.Keys `json:",omitempty"` // They open the repository of Schedule.
 
 	Anew bool // A folder that has vanished may be begun again.
 	// IsCarried says that other nodes keep Schedule already. The node then neither makes the folder nor owes a state.
@@ -44,6 +47,7 @@ type request struct {
 // reply has what a node has after a step.
 type reply struct {
 	Schedule   *farcopy.Schedule // It is nil if the node has none.
+	Keys       *farcopy.Keys     `json:",omitempty"` // Those of Schedule, after stepKeys.
 	Unreadable string            // Why Schedule cannot be used.
 	Report     *peerReport       // It is nil unless the unit runs.
 	Listing    *folder.Listing   // That of stepCheck and stepMake. It is nil if the folder has not been made.
@@ -85,6 +89,12 @@ func (q *request) do(ctx context.Context, r *reply) (err error) {
 		return q.Schedule.Check()
 	case q.Step == stepLook:
 		return nil
+	case q.Step == stepKeys:
+		h, _, err := farcopy.HomeOf(q.Resource)
+		if h != nil {
+			r.Keys = h.Keys
+		}
+		return err
 	case q.Step == stepCheck && q.Schedule != nil:
 		running, _ := promoter.Look(q.Resource) // A resource that is down takes no folder over.
 		r.Origin = originOf(running)
@@ -101,6 +111,12 @@ func (q *request) do(ctx context.Context, r *reply) (err error) {
 	return fmt.Errorf("the step %q is unknown", q.Step)
 }
 
+func (q *request) place() (backup.Place, error) {
+	place, err := backup.ParsePlace(q.Schedule.Folder)
+	place.Keys = q.Keys
+	return place, err
+}
+
 // check returns nil for a folder that is yet to be made.
 func (q *request) check(ctx context.Context) (*folder.Listing, error) {
 	if unit, err := systemd.States(ctx, farcopy.Unit(q.Resource)); err != nil {
@@ -109,9 +125,14 @@ func (q *request) check(ctx context.Context) (*folder.Listing, error) {
 		return nil, fmt.Errorf("the unit %s is %s. --every needs the units of urbd's package. Install that, or repeat the backup with cron",
 			unit[0].Name, unit[0].LoadState)
 	}
-	place, err := backup.ParsePlace(q.Schedule.Folder)
+	place, err := q.place()
 	if err != nil {
 		return nil, err
+	}
+	if place.Restic != "" {
+		if _, err := restic.CheckMachine(); err != nil {
+			return nil, fmt.Errorf("%w. Install the packages restic and fuse3 on each node with a disk", err)
+		}
 	}
 	l, err := within(ctx, make(chan struct{}, 1), func(ctx context.Context) (folder.Listing, error) { return list(ctx, place) })
 	old := farcopy.Look(q.Resource)
@@ -151,7 +172,7 @@ func (q *request) makeFolder(ctx context.Context) (*folder.Listing, error) {
 	if l, err := q.check(ctx); l != nil || err != nil {
 		return l, err
 	}
-	place, _ := backup.ParsePlace(q.Schedule.Folder) // check has done the same.
+	place, _ := q.place() // check has done the same.
 	id, err := place.Create(ctx, io.Discard)
 	return &folder.Listing{ID: id, Keep: folder.DefaultKeep}, err
 }
@@ -167,6 +188,11 @@ func (q *request) install(ctx context.Context) error {
 		}
 		if s.FolderID, status.Owed = l.ID, 1; len(l.States) > 0 {
 			status.Owed += l.States[len(l.States)-1].Number
+		}
+	}
+	if q.Keys != nil { // The unit reads them for each run of restic.
+		if err := farcopy.WriteHome(q.Resource, &farcopy.Home{Place: s.Folder, ID: s.FolderID, Keys: q.Keys}); err != nil {
+			return err
 		}
 	}
 	if old := farcopy.Look(q.Resource); old == nil || old.Unreadable != nil || !old.Equal(s) || old.FolderID != s.FolderID || old.Status.Error != "" {

@@ -50,7 +50,8 @@ func within(ctx context.Context, slot chan struct{}, look func(context.Context) 
 }
 
 func list(ctx context.Context, place backup.Place) (folder.Listing, error) {
-	l, err := place.List(ctx, io.Discard)
+	out, err := place.Do(ctx, folder.Order{Task: folder.Watch}, nil, io.Discard)
+	l := out.Listing
 	if errors.Is(err, confined.ErrNotMade) || errors.Is(err, folder.ErrNoCatalog) {
 		return l, errVanished
 	}

@@ -4,22 +4,26 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"path/filepath"
 	"slices"
 
 	"github.com/urbd/urbd/internal/backup"
 	"github.com/urbd/urbd/internal/backup/farcopy"
+	"github.com/urbd/urbd/internal/backup/restic"
+	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/internal/remote"
 )
 
 // A Job is one run of the command.
 type Job struct {
 	Resource string
-	Hosts    []string     // The nodes that take part, as ssh knows them.
-	Diskless []string     // Those of them that have no disk.
-	Keep     *backup.Keep // The rule that the schedule's options give, or nil.
-	Anew     bool         // A folder that has vanished may be begun again.
-	Yes      bool         // The plan needs no confirmation.
-	DryRun   bool         // The plan is only shown.
+	Hosts    []string      // The nodes that take part, as ssh knows them.
+	Diskless []string      // Those of them that have no disk.
+	Keep     *backup.Keep  // The rule that the schedule's options give, or nil.
+	Keys     *farcopy.Keys // They open the repository of the schedule, if that has one.
+	Anew     bool          // A folder that has vanished may be begun again.
+	Yes      bool          // The plan needs no confirmation.
+	DryRun   bool          // The plan is only shown.
 
 	In       io.Reader
 	Out, Err io.Writer
@@ -35,6 +39,12 @@ type node struct {
 }
 
 func (j *Job) ask(n *node, q request) error {
+	if q.Schedule != nil && q.Schedule.IsRestic {
+		if n.Level < release.Level06 {
+			return fmt.Errorf("%s runs urbd %v, which does not store in restic. Install this release there first", n.Host, n.Level)
+		}
+		q.Keys = j.Keys
+	}
 	n.reply = reply{}
 	q.Resource, q.Anew = j.Resource, j.Anew
 	return n.Ask(q, &n.reply)
@@ -120,6 +130,11 @@ func (j *Job) showPlan(want *farcopy.Schedule, rule string) {
 		}
 	}
 	fmt.Fprintln(j.Out, "\nOne node sends, at first a Secondary. Another one takes over when that node cannot.")
+	if want.IsRestic {
+		fmt.Fprintf(j.Out, "All nodes keep the password and the keys in %s. Keep a copy elsewhere: A LOST PASSWORD IS A LOST BACKUP.\n"+
+			"restic stores about 1.5 MiB for each scattered write, so it suits a period of hours, and a folder one of seconds.\n"+
+			"Each day one of %d parts of the repository is read back, and it is pruned. A cloud may charge for that traffic.\n", farcopy.HomeDir, restic.Parts)
+	}
 	if isLocal(want) && len(j.senders()) > 1 {
 		fmt.Fprintf(j.Out, "Unless the nodes share %s, each of them keeps a backup of its own there.\n", want.Folder)
 	}
@@ -141,7 +156,7 @@ func (n *node) takesFolderOver() bool {
 
 func isLocal(s *farcopy.Schedule) bool {
 	place, _ := backup.ParsePlace(s.Folder) // No node takes a schedule for which that fails.
-	return place.Host == ""
+	return place.IsLocalFolder() || filepath.IsAbs(place.Restic)
 }
 
 // install makes all folders first, so that one which cannot be made ends no backup that works.

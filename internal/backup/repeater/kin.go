@@ -16,7 +16,7 @@ import (
 // cluster with the same names, and from those of the time before a new start.
 type kin struct {
 	resource string
-	nodes    []string // All nodes that the resource has been seen with.
+	nodes    []string // All nodes that the resource has been seen with. In a unit, this one is first.
 	volumes  map[int]generations
 	origin   string // As from originOf.
 }

@@ -92,6 +92,9 @@ func (r *runner) finishRound() {
 	case last.result.IsNew:
 		r.log.Info().Str("state", last.result.Name).Bool("read_all", last.result.HasReadAll).Int64("changed_bytes", last.result.Changed).
 			Int64("sent_bytes", last.result.Sent).Bool("healed", last.result.Healed).Msg("a state is stored")
+		if last.result.Warning != "" {
+			r.log.Warn().Msg(last.result.Warning)
+		}
 		r.publish(func(s *farcopy.Status) { s.Owed = 0 })
 		r.sendErr, r.restsUntil = last.err, last.began.Add(r.turn.succeeded())
 	default:

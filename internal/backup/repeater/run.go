@@ -23,6 +23,8 @@ import (
 const (
 	// lookPeriod bounds the time for which health does not know that the folder is gone.
 	lookPeriod = 30 * time.Second
+	// resticLookPeriod is longer, because each look costs a second of CPU time, and requests that a cloud charges for.
+	resticLookPeriod = longestPause
 	// tendPeriod is the time between two read-backs, if backups are rarer. Each backup reads back too.
 	tendPeriod = time.Hour
 )
@@ -113,8 +115,12 @@ func (r *runner) run(ctx context.Context) {
 			_ = pause.For(ctx, farcopy.StatusPeriod) // The loop looks at ctx.
 		}
 	})
+	longest := lookPeriod
+	if r.schedule.IsRestic {
+		longest = resticLookPeriod
+	}
 	for ctx.Err() == nil {
-		next := time.After(min(r.step(ctx), lookPeriod))
+		next := time.After(min(r.step(ctx), longest))
 		select {
 		case <-ctx.Done():
 		case <-next:

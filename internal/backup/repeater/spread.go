@@ -23,6 +23,14 @@ func (j *Job) Spread(staying []string) error {
 		return nil
 	}
 	s := all[i].Schedule
+	for _, n := range all {
+		if s.IsRestic && j.Keys == nil && hasSchedule(n) && n.Schedule.Equal(s) {
+			if err := j.ask(n, request{Step: stepKeys}); err != nil {
+				return err
+			}
+			j.Keys = n.Keys
+		}
+	}
 	hasOwnFolders := isLocal(s) && slices.ContainsFunc(j.senders(), func(n *node) bool {
 		return hasSchedule(n) && n.Schedule.FolderID != "" && n.Schedule.FolderID != s.FolderID
 	})

@@ -62,7 +62,7 @@ func (w *watch) see(l *folder.Listing, began time.Time, now moment) (s sight) {
 	isSameNewest := newest.Number == w.last
 	w.folderID, w.last = l.ID, newest.Number
 	w.notBegun[newest.Number+2] = began
-	if !l.IsBusy {
+	if !l.IsBusy && !l.TakesSeveral {
 		w.notBegun[newest.Number+1] = began
 	}
 	if newest.Number == 0 {
@@ -72,12 +72,17 @@ func (w *watch) see(l *folder.Listing, began time.Time, now moment) (s sight) {
 		return s
 	}
 	s.sender = newest.Node
+	if l.TakesSeveral && isSameHost(s.sender, w.own.nodes[0]) { // Somebody who reads must not keep the sender from its work.
+		s.isBusy = false
+	}
 	for i := range l.States {
 		if l.States[i].Damage != "" {
 			s.damaged++
 		}
 	}
-	if newest.Damage != "" {
+	if l.TakesSeveral && s.damaged > 0 {
+		s.fault = errors.New("the repository is in doubt, because a check has failed. Run 'urbdadm backup --repair'")
+	} else if newest.Damage != "" {
 		s.isOwed, s.fault = true, fmt.Errorf("its newest state cannot be restored: %s. Wait for the next backup, which heals that", newest.Damage)
 	}
 	// The folder cannot tell of its files while a sender has it.

@@ -321,7 +321,7 @@ func (j *Job) releaseElsewhere(ctx context.Context, r control.Restore) {
 	if err == nil {
 		err = place.Release(ctx, r.State, r.Holder, j.Stderr)
 	}
-	if err != nil && place.Host == "" && r.Node != j.Node { // The folder is not one that the nodes share.
+	if err != nil && place.IsLocalFolder() && r.Node != j.Node { // The folder is not one that the nodes share.
 		place.Host = r.Node
 		err = place.Release(ctx, r.State, r.Holder, j.Stderr)
 	}
@@ -367,7 +367,7 @@ func (j *Job) warn(format string, args ...any) {
 
 // absolute returns a folder as other commands find it. The record has to fit into a note, so a very long name is cut.
 func absolute(p backup.Place) string {
-	if whole, err := filepath.Abs(p.Path); err == nil && p.Host == "" {
+	if whole, err := filepath.Abs(p.Path); err == nil && p.IsLocalFolder() {
 		p.Path = whole
 	}
 	return fmt.Sprintf("%.400s", strings.ToValidUTF8(p.String(), "?"))

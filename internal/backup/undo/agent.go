@@ -220,7 +220,11 @@ func (a *agent) store(ctx context.Context, q *request, place backup.Place) (back
 	}
 	o.Place, o.Snapshot, o.IsUrgent, o.AnyDate = place, q.Name, true, true
 	o.FolderID, o.Anew, o.Scratch, o.ScratchLimit = q.Home.ID, q.Anew, q.Scratch, q.ScratchLimit
-	o.Progress = func(step backup.Step, done, total int64) { a.show(string(step), done, total) }
+	o.Progress = func(step backup.Step, done, total int64) {
+		if total > 0 {
+			a.show(string(step), done, total)
+		}
+	}
 	for began := time.Now(); ; time.Sleep(answerPeriod) {
 		r, err := backup.Run(ctx, o)
 		waited := time.Since(began)

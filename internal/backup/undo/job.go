@@ -157,7 +157,7 @@ func (j *Job) findHome(near *node) (err error) {
 		if err != nil {
 			return err
 		}
-		if known.Host == "" {
+		if known.IsLocalFolder() {
 			known.Host, j.isRepeated = near.Host, false
 		}
 		j.home.Place = known.String()
@@ -165,13 +165,14 @@ func (j *Job) findHome(near *node) (err error) {
 	switch {
 	case j.Place != nil:
 		named := *j.Place
-		if named.Host == "" {
+		if named.IsLocalFolder() {
 			named.Host = j.Hosts[0]
 			named.Path, err = filepath.Abs(named.Path)
 		}
 		if j.home == nil || j.home.Place != named.String() {
 			j.home, j.isRepeated = &farcopy.Home{Place: named.String()}, false
 		}
+		j.home.Keys = named.Keys
 	case near.Unreadable != "":
 		err = fmt.Errorf("%s: %s", near.Host, near.Unreadable)
 	case j.home == nil:

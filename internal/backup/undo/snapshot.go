@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/urbd/urbd/internal/backup/farcopy"
 	"github.com/urbd/urbd/internal/backup/folder"
 	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/internal/remote"
@@ -64,6 +65,9 @@ func (j *Job) spreadHome() {
 	}
 	if before := j.nodes[0].Home; before != nil && before.Place != j.home.Place {
 		fmt.Fprintf(j.Out, "From now on the name %s stands for that place. The earlier snapshots stay in %s.\n", j.Resource, before.Place)
+	}
+	if before := j.nodes[0].Home; j.home.Keys != nil && (before == nil || before.Place != j.home.Place) {
+		fmt.Fprintf(j.Out, "All nodes keep the password and the keys in %s. Keep a copy elsewhere: a lost password is a lost backup.\n", farcopy.HomeDir)
 	}
 	for _, n := range j.nodes {
 		if err := j.do(n, stepRemember, ""); err != nil {

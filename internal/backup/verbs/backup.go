@@ -30,7 +30,7 @@ import (
 var backupVerb = verb.Verb{Name: "backup", Run: run(command.backup), Usage: "RESOURCE [PLACE]",
 	Help:    "copy all volumes, as they are at one instant, to another place; after the first time only what has changed",
 	Example: "backup r0 vault:/srv/backup/r0 --keep-daily 14",
-	Details: "A PLACE is [HOST:]FOLDER, and HOST needs only urbdadm and ssh. It may be left out for a resource that has a repeated backup or snapshots. " +
+	Details: "A PLACE is [HOST:]FOLDER, where HOST needs only urbdadm and ssh, or restic:REPOSITORY, which is encrypted and may be in a cloud. It may be left out for a resource that has a repeated backup or snapshots. " +
 		"A backup works on any node with a good disk, best on a Secondary, and the volumes stay in use. " +
 		"The options that look at states or tend the place make no state, and need only the resource or the place. " +
 		"The exit code is 0 if the state is stored, 2 if the place is damaged, 3 if another sender has it, 4 if this node is not fit, " +
@@ -40,6 +40,7 @@ var backupVerb = verb.Verb{Name: "backup", Run: run(command.backup), Usage: "RES
 			{Name: "force", Arg: getopt.None, Help: "Store the state even if it is older than the newest one, or of another volume."},
 			{Name: "anew", Arg: getopt.None, Help: "Begin a new place where that of the earlier backups is lost for good."},
 		}, scratchOptions)),
+		verb.Task("Open a repository of restic", verb.KeyOptions),
 		verb.Task("Have the nodes repeat it", []verb.Option{
 			{Name: "every", Arg: getopt.Required, Help: "Repeat the backup with this PERIOD, such as 30s, 15m, 6h or 1d. 'off' ends that."},
 			{Name: "without", Arg: getopt.Required, Help: "With --every, leave out this NODE, which is down. Repeat the command when it is back."},
@@ -63,7 +64,7 @@ var backupVerb = verb.Verb{Name: "backup", Run: run(command.backup), Usage: "RES
 			{Name: "pin", Arg: getopt.Required, Help: "Keep the STATE with this name or number whatever the rule says."},
 			{Name: "unpin", Arg: getopt.Required, Help: "Leave this STATE to the rule again, also if a restore holds it."},
 			{Name: "prune", Arg: getopt.None, Help: "Remove the states that the rule does not keep, also on a full disk. It takes --keep-*."},
-			{Name: "repair", Arg: getopt.None, Help: "Make the damaged catalog of a folder again from its states. It needs the resource."},
+			{Name: "repair", Arg: getopt.None, Help: "Make the damaged catalog of a folder again from its states, or read all of a repository that is in doubt. It needs the resource."},
 		}))}
 
 var scratchOptions = []verb.Option{
@@ -96,7 +97,7 @@ var backupModes = verb.Modes{
 	"unpin":  nil,
 	"prune":  slices.Concat(keepNames, []string{"yes"}),
 	"repair": nil,
-}
+}.WithKeys()
 
 func (c command) backup() int {
 	mode, err := c.Mode(backupModes)
@@ -130,7 +131,7 @@ func (c command) backup() int {
 	return c.reportBackup(ctx, err)
 }
 
-// backupOptions reads the command line. The resource may be missing only where the place names it.
+// backupOptions reads the command line, or in the mode "unit" a schedule. The resource may be missing only where the place names it.
 func (c command) backupOptions(mode string) (o backup.Options, err error) {
 	words, needsResource := c.Words, mode == "" || mode == "every" || mode == "repair"
 	incomplete := fmt.Errorf("give a resource and a folder, as in: %s backup r0 vault:/srv/backup/r0", c.Program)
@@ -156,6 +157,11 @@ func (c command) backupOptions(mode string) (o backup.Options, err error) {
 		return o, incomplete
 	} else if err != nil {
 		return o, err
+	}
+	if mode != "unit" { // A unit reads the keys for each run of restic, and reports it if they are missing.
+		if o.Place, err = o.Place.WithKeys(c.KeyFiles()); err != nil {
+			return o, err
+		}
 	}
 	if o.Keep, err = c.keepOptions(); err != nil {
 		return o, err

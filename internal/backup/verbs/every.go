@@ -22,7 +22,7 @@ var repeaterVerb = verb.Verb{Name: "repeater", IsExpert: true, Run: run(command.
 	Help: "repeat the backup of a resource whenever it is this node's turn; the unit urbd-backup@ runs this command", Example: "repeater db"}
 
 func (c command) repeatBackup() int {
-	want, err := c.wantedSchedule()
+	want, keys, err := c.wantedSchedule()
 	if err != nil {
 		return c.UsageError(err)
 	}
@@ -50,7 +50,7 @@ func (c command) repeatBackup() int {
 		}
 	}
 	j := &repeater.Job{Resource: t.Res.Name, Hosts: slices.DeleteFunc(hosts, func(host string) bool { return isLeftOut[host] }),
-		Diskless: diskless, Anew: c.Has("anew"), Yes: c.Has("yes"), DryRun: c.DryRun, In: c.In, Out: c.Out, Err: c.Err}
+		Diskless: diskless, Keys: keys, Anew: c.Has("anew"), Yes: c.Has("yes"), DryRun: c.DryRun, In: c.In, Out: c.Out, Err: c.Err}
 	j.Keep, _ = c.keepOptions() // wantedSchedule has read them.
 	switch {
 	case !slices.ContainsFunc(j.Hosts, func(host string) bool { return want == nil || !slices.Contains(diskless, host) }):
@@ -62,7 +62,7 @@ func (c command) repeatBackup() int {
 }
 
 // wantedSchedule returns nil for "--every off".
-func (c command) wantedSchedule() (*farcopy.Schedule, error) {
+func (c command) wantedSchedule() (*farcopy.Schedule, *farcopy.Keys, error) {
 	s := &farcopy.Schedule{Options: map[string]string{}}
 	for _, p := range c.Options {
 		if slices.Contains(roundOptions, p.Name) {
@@ -71,23 +71,23 @@ func (c command) wantedSchedule() (*farcopy.Schedule, error) {
 	}
 	if c.First("every") == "off" {
 		if len(c.Words) != 1 || len(s.Options) > 0 {
-			return nil, errors.New("--every off takes only the resource: leave the rest out")
+			return nil, nil, errors.New("--every off takes only the resource: leave the rest out")
 		}
-		return nil, nil
+		return nil, nil, nil
 	}
 	o, err := c.backupOptions("every")
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	s.Folder = o.Place.String()
+	s.Folder, s.IsRestic = o.Place.String(), o.Place.Restic != ""
 	switch texts := s.Folder + o.Scratch; {
-	case o.Place.Host == "" && !filepath.IsAbs(o.Place.Path), o.Scratch != "" && !filepath.IsAbs(o.Scratch):
-		return nil, errors.New("a unit has no working folder: give each folder on the nodes with its whole path")
+	case o.Place.IsLocalFolder() && !filepath.IsAbs(o.Place.Path), o.Scratch != "" && !filepath.IsAbs(o.Scratch):
+		return nil, nil, errors.New("a unit has no working folder: give each folder on the nodes with its whole path")
 	case !utf8.ValidString(texts) || strings.ContainsFunc(texts, unicode.IsControl):
-		return nil, errors.New("the schedule cannot hold the name of that folder: choose one in UTF-8 and without control characters")
+		return nil, nil, errors.New("the schedule cannot hold the name of that folder: choose one in UTF-8 and without control characters")
 	}
 	s.Seconds, err = farcopy.ParsePeriod(c.First("every"))
-	return s, err
+	return s, o.Place.Keys, err
 }
 
 func (c command) repeater() int {
@@ -107,7 +107,7 @@ func (c command) repeater() int {
 	// The schedule has the words of a command line, and is read as one.
 	c.Words = []string{name, b.Folder}
 	c.addOptionsOf(&b.Schedule)
-	o, err := c.backupOptions("every")
+	o, err := c.backupOptions("unit")
 	if err != nil {
 		return c.Report(fmt.Errorf("%s: %w", farcopy.Path(name), err))
 	}

@@ -30,7 +30,10 @@ func (c command) printBackup(o backup.Options, r backup.Result) {
 	if o.Place.Host != "" {
 		text += ", sent " + bytesOf(r.Sent)
 	}
-	fmt.Fprintf(c.Out, "%s. States in the folder: %d.\n", text, r.Kept)
+	fmt.Fprintf(c.Out, "%s. States in the %s: %d.\n", text, o.Place.Kind(), r.Kept)
+	if r.Warning != "" {
+		terminal.Labelled(c.Err, "warning", r.Warning+".")
+	}
 	if r.Healed {
 		fmt.Fprintf(c.Err, "The state before was damaged, and this one is whole again. Check the disk of %s.\n", o.Place)
 	}
@@ -70,10 +73,10 @@ func (c command) listStates(ctx context.Context, o backup.Options) error {
 	if c.Has("json") {
 		return printStatesAsJSON(c.Out, l)
 	}
-	return printStates(c.Out, l)
+	return printStates(c.Out, o.Place, l)
 }
 
-func printStates(out io.Writer, l folder.Listing) error {
+func printStates(out io.Writer, place backup.Place, l folder.Listing) error {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "STATE\tRESOURCE\tFROM\tCHANGED\tVOLUMES\tNOTES")
 	for _, s := range l.States {
@@ -83,7 +86,7 @@ func printStates(out io.Writer, l folder.Listing) error {
 		}
 		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%s\n", s.Name(), s.Resource, s.Node, bytesOf(s.Changed), strings.Join(volumes, ", "), notesOn(s))
 	}
-	fmt.Fprintf(table, "\nThe folder's rule is %v.\n", l.Keep)
+	fmt.Fprintf(table, "\nThe %s's rule is %v.\n", place.Kind(), l.Keep)
 	if !l.ReadBack.IsZero() {
 		fmt.Fprintf(table, "The last pass over all stored blocks ended at %s.\n", l.ReadBack.UTC().Format(time.RFC3339))
 	}
@@ -160,14 +163,14 @@ func (c command) checkState(ctx context.Context, o backup.Options) error {
 		word = s.Name()
 	}
 	if c.DryRun {
-		return adviseOnDamage(err)
+		return adviseOnDamage(o.Place, err)
 	}
 	if failure := o.Place.Suspect(ctx, word, c.Err); errors.Is(failure, backup.ErrDamaged) {
 		return failure // It is the catalog that is damaged.
 	} else if failure != nil {
 		return refusal.Because("%w", err).Then("The folder could not be told (%v), so make new backups in another one.", failure)
 	}
-	return adviseOnDamage(err)
+	return adviseOnDamage(o.Place, err)
 }
 
 // readState returns the state also after an error, if it could be opened.
@@ -194,9 +197,12 @@ func (c command) readState(ctx context.Context, o backup.Options, word string) (
 }
 
 // adviseOnDamage adds the next step to an error of a command that reads a state.
-func adviseOnDamage(err error) error {
+func adviseOnDamage(place backup.Place, err error) error {
 	if !errors.Is(err, backup.ErrDamaged) || stored.IsRefused(err) {
 		return err
+	}
+	if place.Restic != "" {
+		return refusal.Because("%w", err).Then("Try another state with --state. Mend the repository as restic's manual says under Troubleshooting, and run 'urbdadm backup --repair'.")
 	}
 	return refusal.Because("%w", err).Then("The next backup stores a whole state again. Try another state with --state, or save what is left of this one with 'qemu-img convert'.")
 }

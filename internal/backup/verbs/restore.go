@@ -27,19 +27,19 @@ import (
 var restoreVerb = verb.Verb{Name: "restore", Run: run(command.restore), Usage: "PLACE {FILE|DISK|RESOURCE}",
 	Help:    "write a state of a backup to a file, to a disk, or to a resource on its Primary",
 	Example: "restore vault:/srv/backup/r0 /var/tmp/r0.img --state 17",
-	Details: "A PLACE is [HOST:]FOLDER, or the name of a resource that has a repeated backup or snapshots. " +
+	Details: "A PLACE is [HOST:]FOLDER, restic:REPOSITORY, or the name of a resource that has a repeated backup or snapshots. " +
 		"A file or a disk begins with / or ./, and any other target is a resource, which gets only the blocks that differ. It asks before it overwrites anything, and refuses a disk " +
 		"that is in use or has DRBD's meta data. A restore that has not ended is remembered, and the same command goes on with the same state. " +
 		"The exit code is 0 if the state is written, 2 if it is damaged, and 1 for any other failure.",
-	Options: []verb.Option{
+	Options: append([]verb.Option{
 		{Name: "state", Arg: getopt.Required, Help: "Take the state or snapshot with this name or number, and not the newest one."},
 		{Name: "volume", Arg: getopt.Required, Help: "Take only the volume with this NUMBER. A file or a disk needs this if the state has several."},
 		{Name: "full", Arg: getopt.None, Help: "Write every block of a resource, and read none of it. That also makes copies equal that differ."},
 		{Name: "give-up", Arg: getopt.None, Help: "Forget an unfinished restore, and take the target as it is. The folder may be left out."},
 		{Name: "yes", Arg: getopt.None, Help: "Overwrite, or give up, without asking."},
-	}}
+	}, verb.KeyOptions...)}
 
-var restoreModes = verb.Modes{"": {"state", "volume", "full", "yes"}, "give-up": {"yes"}}
+var restoreModes = verb.Modes{"": {"state", "volume", "full", "yes"}, "give-up": {"yes"}}.WithKeys()
 
 // restoreCall is one run of the command restore.
 type restoreCall struct {
@@ -74,7 +74,7 @@ func (c command) restore() int {
 		err = r.run(ctx)
 	}
 	bar.clear()
-	return c.reportBackup(ctx, adviseOnDamage(err))
+	return c.reportBackup(ctx, adviseOnDamage(r.job.Place, err))
 }
 
 // showOrClear is show for a restore.Job, which clears the line before it prints.
@@ -107,7 +107,9 @@ func (c *restoreCall) readWords(mode string) (err error) {
 		j.Volume = &number
 	}
 	if j.Node, err = c.Node(); err == nil && mode != "give-up" {
-		j.Place, err = backup.FindPlace(words[0])
+		if j.Place, err = backup.FindPlace(words[0]); err == nil {
+			j.Place, err = j.Place.WithKeys(c.KeyFiles())
+		}
 	}
 	return err
 }

@@ -87,21 +87,25 @@ func (c command) pruneFolder(ctx context.Context, o backup.Options) error {
 	if l, err = o.Place.Tend(ctx, backup.Care{Keep: o.Keep, Frees: true}, c.Err); err != nil {
 		return err
 	}
-	fmt.Fprintf(c.Out, "%s is pruned. States in the folder: %d.\n", o.Place, len(l.States))
+	fmt.Fprintf(c.Out, "%s is pruned. States in the %s: %d.\n", o.Place, o.Place.Kind(), len(l.States))
 	return nil
 }
 
 func (c command) repairCatalog(ctx context.Context, o backup.Options) error {
 	if c.DryRun {
-		fmt.Fprintf(c.Out, "The catalog of %s would be made again, if it is damaged.\n", o.Place)
+		fmt.Fprintf(c.Out, "%s would be repaired, if it is damaged.\n", o.Place)
 		return nil
 	}
 	out, err := o.Place.Do(ctx, folder.Order{Task: folder.Repair, Resource: o.Resource}, nil, c.Err)
 	if err != nil {
 		return err
 	}
+	if o.Place.Restic != "" {
+		fmt.Fprintf(c.Out, "restic has read all of %s, and found no error. It takes backups again.\n", o.Place)
+		return nil
+	}
 	fmt.Fprintf(c.Out, "The catalog is made again. The old one, and all that belongs to no state, is in a folder unlisted-* there.\n\n")
-	if err := printStates(c.Out, out.Listing); err != nil {
+	if err := printStates(c.Out, o.Place, out.Listing); err != nil {
 		return err
 	}
 	fmt.Fprintln(c.Out, "Check that rule. The states that it might remove are pinned. The next backup reads everything.")

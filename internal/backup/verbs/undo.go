@@ -34,19 +34,19 @@ var snapshotVerb = verb.Verb{Name: "snapshot", Run: run(command.snapshot), Usage
 		{Name: "list", Arg: getopt.None, Help: "List the snapshots, and make none."},
 		{Name: "json", Arg: getopt.Optional, Help: "With --list, print JSON."},
 		{Name: "delete", Arg: getopt.None, Help: "Delete the snapshot NAME. Its state then goes by the rule."},
-	}, scratchOptions)}
+	}, verb.KeyOptions, scratchOptions)}
 
-var snapshotModes = verb.Modes{"": {"to", "anew", "scratch", "scratch-limit"}, "list": {"to", "json"}, "delete": {"to"}}
+var snapshotModes = verb.Modes{"": {"to", "anew", "scratch", "scratch-limit"}, "list": {"to", "json"}, "delete": {"to"}}.WithKeys()
 
 var rollbackVerb = verb.Verb{Name: "rollback", Run: run(command.rollback), Usage: "RESOURCE NAME",
 	Help:    "go back to a snapshot or another state, with the service, so that it can be undone",
 	Example: "rollback r0 before-upgrade",
 	Details: "Type it on any node. It shows its plan, asks, stops the service, keeps the present data as a snapshot, writes the blocks that differ, " +
 		"and starts the service. Without a service, stop what uses the volumes first. If it is interrupted, repeat it.",
-	Options: []verb.Option{
+	Options: append([]verb.Option{
 		{Name: "from", Arg: getopt.Required, Help: "Take the state from this PLACE, and not from that of the resource. The present data are kept there too."},
 		{Name: "yes", Arg: getopt.None, Help: "Carry the plan out without asking."},
-	}}
+	}, verb.KeyOptions...)}
 
 // UndoHandler returns the agent's handler for the two commands.
 func UndoHandler(call *verb.Call) remote.Handler {
@@ -72,10 +72,15 @@ func (c command) undoJob(placeOption string) (*undo.Job, int) {
 		Progress: newCopyBar(c.Err, t.Res.Name).showOrClear, In: c.In, Out: c.Out, Err: c.Err}
 	if words := c.All(placeOption); len(words) > 0 {
 		place, err := backup.ParsePlace(words[0])
+		if err == nil {
+			place, err = place.WithKeys(c.KeyFiles())
+		}
 		if err != nil {
 			return nil, c.UsageError(fmt.Errorf("--%s: %w", placeOption, err))
 		}
 		j.Place = &place
+	} else if password, env := c.KeyFiles(); password+env != "" {
+		return nil, c.UsageError(fmt.Errorf("--password-file and --env-file need --%s: add that, or leave them out", placeOption))
 	}
 	if b := farcopy.Look(j.Resource); b != nil { // Those of the command line come first.
 		c.addOptionsOf(&b.Schedule)

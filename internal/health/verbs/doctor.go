@@ -54,7 +54,8 @@ func (c command) doctor() int {
 	}
 	disks, unreadable := lowerDisks(targets)
 	findings = slices.Concat(findings, []machine.Finding{m.Ublk(volumes, err == nil), m.Udev()}, configuration, socketFileFindings(conf), unreadable,
-		[]machine.Finding{m.LVM(disks)}, voteFindings(daemon.VoteFolder(), running), portFindings(targets, running), certificateFindings(targets, running))
+		[]machine.Finding{m.LVM(disks)}, voteFindings(daemon.VoteFolder(), running), portFindings(targets, running), certificateFindings(targets, running),
+		[]machine.Finding{resticFinding(targets)})
 
 	level := health.OK
 	for _, f := range findings {

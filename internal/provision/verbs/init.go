@@ -26,9 +26,10 @@ var initVerb = verb.Verb{Name: "init", Run: run(command.initResource),
 		{Name: "option", Arg: getopt.Required, Help: "Give NAME=VALUE to write an option of the sections options, net or disk into the file."},
 		{Name: "witness", Arg: getopt.Required, Help: "Give two nodes the witness at this HOST[:PORT] as their third vote. Write 'calls' for one that they cannot dial."},
 		token, tokenFile,
-		{Name: "from", Arg: getopt.Required, Help: "Restore the newest state of the backup in this [HOST:]FOLDER, and take over its options and its service, which stays off. Name a node once for each volume. One node is enough."},
+		{Name: "from", Arg: getopt.Required, Help: "Restore the newest state of the backup in this PLACE, which is [HOST:]FOLDER or restic:REPOSITORY, and take over its options and its service, which stays off. Name a node once for each volume. One node is enough."},
 		{Name: "state", Arg: getopt.Required, Help: "With --from, take the state with this name or number."},
 		{Name: "data-only", Arg: getopt.None, Help: "With --from, leave out the options, the handlers and the service that the state holds."},
+		verb.KeyOptions[0], verb.KeyOptions[1],
 		{Name: "print", Arg: getopt.None, Help: "Print the configuration, and change nothing."},
 		{Name: "yes", Arg: getopt.None, Help: "Carry the plan out without asking."},
 	}}
@@ -79,9 +80,15 @@ func (c command) parseInit() (*provision.Spec, error) {
 		if len(c.All("state")) > 0 || c.Has("data-only") {
 			return nil, errors.New("--state and --data-only need --from: add that, or leave them out")
 		}
+		if password, env := c.KeyFiles(); password+env != "" {
+			return nil, errors.New("--password-file and --env-file need --from: add that, or leave them out")
+		}
 		return provision.ParseSpec(c.Words)
 	}
 	place, err := backup.FindPlace(c.First("from"))
+	if err == nil {
+		place, err = place.WithKeys(c.KeyFiles())
+	}
 	if err != nil {
 		return nil, fmt.Errorf("--from: %w", err)
 	}

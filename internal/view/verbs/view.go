@@ -23,15 +23,15 @@ var viewVerb = verb.Verb{Name: "view", Run: run(command.view), Usage: "{RESOURCE
 	Example: `view r0 -- sh -c 'nbdcopy "$URBD_VIEW" r0.img'`,
 	Details: "The volumes stay in use, and the command sees them as after a power cut. $URBD_VIEW is the NBD URI of the first volume, and $URBD_VIEW_1 " +
 		"that of volume 1. The exit code is that of the command, or 125 if the view could not be opened, or if it or a read has failed.",
-	Options: []verb.Option{
+	Options: append([]verb.Option{
 		{Name: "scratch", Arg: getopt.Required, Help: "Keep the blocks that are overwritten meanwhile in this FOLDER. The default is " + view.DefaultScratch + "."},
 		{Name: "scratch-limit", Arg: getopt.Required, Help: "Let the view fail when those blocks take more than this SIZE, such as 10G."},
 		{Name: "force", Arg: getopt.None, Help: "Open the view although this node's data may be old, or a scrub has found wrong blocks in them."},
 		{Name: "from", Arg: getopt.Required, Help: "In place of a resource, read the newest state of the backup in this PLACE, for which the name of a resource may stand. Only the blocks that the command reads are fetched, and each is held against its hash."},
 		{Name: "state", Arg: getopt.Required, Help: "With --from, take the state or snapshot with this name or number."},
-	}}
+	}, verb.KeyOptions...)}
 
-var viewModes = verb.Modes{"": {"scratch", "scratch-limit", "force"}, "from": {"state"}}
+var viewModes = verb.Modes{"": {"scratch", "scratch-limit", "force"}, "from": {"state", "password-file", "env-file"}}
 
 func (c command) view() int {
 	mode, err := c.Mode(viewModes)
@@ -60,6 +60,9 @@ func (c command) view() int {
 // viewState runs the command on a state of a backup. That needs neither a daemon nor root.
 func (c command) viewState() int {
 	place, err := backup.FindPlace(c.First("from"))
+	if err == nil {
+		place, err = place.WithKeys(c.KeyFiles())
+	}
 	if err == nil && len(c.Words) == 0 {
 		err = errors.New(`give a command, as in: urbdadm view --from /srv/backup/r0 -- sh -c 'nbdinfo "$URBD_VIEW"'`)
 	}

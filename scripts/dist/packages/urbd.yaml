@@ -16,6 +16,8 @@ description: |
   commands, meta data and packets are DRBD's.
 recommends:
   - kmod
+  - restic
+  - fuse3
 contents:
   - src: ${ROOT}/usr
     dst: /usr

@@ -35,8 +35,13 @@ var jobs = []job{
 		commands:  []string{storm + "URBD_STORM_ONLY=$ONLY " + endlessTest + "-run ^TestBackupStorm$ ./internal/backup/farcopy/e2e"},
 	},
 	{
-		name: "backup-life", about: "a repeated backup through the renewal of all nodes",
-		commands: []string{"URBD_LIFE=1 " + endlessTest + "-run ^TestSchedule ./internal/backup/farcopy/e2e"},
+		name: "backup-life", about: "a repeated backup through the renewal of all nodes, and a store of restic that fails",
+		commands: []string{"URBD_LIFE=1 " + endlessTest + "-run ^TestSchedule|^TestStoreThatFails$ ./internal/backup/farcopy/e2e ./internal/backup/restic"},
+	},
+	{
+		name: "backup-s3", about: "PostgreSQL with a backup in S3: a rollback, its undoing, and a new start; WEED is the program of SeaweedFS",
+		variables: []variable{{"WEED", "weed"}},
+		commands:  []string{endlessTest + "-run ^TestPostgresInS3$ ./internal/backup/farcopy/e2e -weed $WEED"},
 	},
 	{
 		name: "backup-folder", about: "power cuts after each step of a backup's folder, and changed bytes in each of its files",

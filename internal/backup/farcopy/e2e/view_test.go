@@ -12,16 +12,12 @@ func TestView(t *testing.T) {
 	sum := fill(s.alpha, "24M")
 
 	t.Log("The commands of the manual copy the volume.")
-	commands, script := manual(t, "Read a frozen view with other programs", 3)
-	beta.Put("/etc/restic-demo", script)
-	const restic = "export RESTIC_REPOSITORY=/srv/restic RESTIC_PASSWORD_FILE=/etc/hostname RESTIC_CACHE_DIR=/srv/cache TMPDIR=/srv; "
-	beta.Sh(restic + "restic init")
+	commands, _ := manual(t, "Read a frozen view with other programs", 2)
 	for _, command := range commands {
-		beta.Sh(restic + command)
+		beta.Sh(command)
 	}
 	expect(t, beta.Sh("cksum </srv/demo.img"), sum)
 	expect(t, beta.Sh("qemu-img compare /srv/demo.img /srv/demo.qcow2"), "identical")
-	expect(t, beta.Sh(restic+"restic dump latest /mnt/demo.img | cksum"), sum)
 
 	t.Log("What is written meanwhile is not in the view, on either node.")
 	s.alpha.Put("/etc/overwrite", "head -c 24M /dev/urandom | nbdcopy --flush - "+volume)

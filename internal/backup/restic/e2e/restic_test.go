@@ -1,0 +1,130 @@
+package e2e
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/urbd/urbd/scripts/lab"
+)
+
+const backUp = "urbdadm backup r0 $PLACE $KEYS"
+
+// recipe returns the manual's script that makes an image without urbd.
+func recipe(t *testing.T) string {
+	page, err := os.ReadFile("../../../../docs/backup.md")
+	check(t, err)
+	_, text, _ := strings.Cut(string(page), "\n## Read a state without urbd\n")
+	_, text, _ = strings.Cut(text, "```sh\n")
+	text, _, _ = strings.Cut(text, "```")
+	return text
+}
+
+func TestLifeOfARepository(t *testing.T) {
+	s := newSite(t)
+	s.write(0, noise(1, 5*mib))
+	s.write(8*mib, make([]byte, mib)) // These zeroes are no hole.
+	s.write(19*mib, bytes.Repeat([]byte("known-plain-text"), 32))
+	first := s.content()
+	s.sh("restic backup --quiet keys")
+	s.sh(backUp+" --keep-last 1", "Read everything", "stored 12 MiB", "States in the repository: 1.")
+
+	t.Log("A snapshot reads the one piece that has changed, and the name of the resource then stands for the place.")
+	s.write(mib, noise(2, block))
+	kept := s.content()
+	s.sh("urbdadm snapshot r0 good --to $PLACE $KEYS", "has read 4", "a lost password")
+	s.write(3*mib, make([]byte, 5*mib))
+	s.write(13*mib, noise(3, block))
+	latest := s.content()
+	s.sh("urbdadm rollback r0 good --yes", ". 2", " MiB had to be written")
+	s.expectVolume(kept)
+	s.sh("urbdadm restore r0 r0 --state before-rollback-1 --yes", "\n2", " MiB had to be written")
+	s.expectVolume(latest)
+	s.sh(`urbdadm view --from r0 --state 1 -- sh -c 'nbdcopy "$URBD_VIEW" image'`)
+	s.expectFile("image", first)
+
+	t.Log("Without the notes everything is read, and nothing is new. The rule spares the snapshots, and what urbd has not made.")
+	s.sh("urbdadm down r0; urbdadm up r0; urbdadm wait-connect r0; urbdadm primary r0; urbdadm snapshot r0 before-rollback-1 --delete")
+	s.sh("urbdadm backup r0", "Read everything", "stored 0", "States in the repository: 2.")
+	s.sh("urbdadm backup r0 --prune; urbdadm backup r0 --list; restic snapshots --path $PWD/keys", "snapshot good, whole", "1 snapshots")
+
+	t.Log("restic is the judge.")
+	s.sh("restic check --read-data; ! grep -r known-plain-text repo")
+	s.put("recipe", recipe(t))
+	s.sh(`sh recipe "$(restic snapshots --json | grep -o 'urbd-state=[^"]*:good' | cut -d: -f2)"`)
+	s.expectFile("demo.img", kept)
+	s.sh("urbdadm doctor || :; stat -c %a /var/lib/urbd/places/r0.json", "and FUSE work", "\n600")
+}
+
+func TestTroubles(t *testing.T) {
+	s := newSite(t)
+	s.write(0, noise(1, 2*mib))
+	s.sh(backUp + " --keep-last 1")
+	s.put("wrong", "open-barley")
+	s.put("own", "RESTIC_PASSWORD=open-sesame")
+	for script, said := range map[string]string{
+		"backup r0 $PLACE --password-file wrong --env-file keys": "the password does not open",
+		"backup --list $PLACE":                                             "Add --password-file",
+		"backup --list $PLACE --password-file /dev/null":                   "is empty",
+		"backup --list $PLACE $KEYS/absent":                                "keys/absent",
+		"backup --list $PLACE --password-file own --env-file own":          "sets RESTIC_PASSWORD",
+		"backup --list $PLACE --password-file own --env-file password":     "line 1 of password is not understood",
+		"backup --list $PLACE-absent $KEYS":                                "holds no backup",
+		"backup --list restic:rest:http://me:open-sesame@127.0.0.1/ $KEYS": "has a password",
+		"backup r0 /srv/folder $KEYS":                                      "not encrypted",
+	} {
+		s.exits(1, "urbdadm "+script, said)
+	}
+	s.exits(1, "mv repo away; trap 'mv away repo' EXIT; "+backUp, "is not there", "--anew")
+
+	t.Log("A restic that is killed makes no state, and neither does one whose view has failed, whatever it has stored.")
+	s.write(4*mib, noise(2, block))
+	const inBackup = `case "$*" in *urbd-data=*--ignore-inode*) `
+	s.put("trouble", inBackup+"kill -KILL $$;; esac")
+	s.exits(1, backUp, "'restic backup' was killed")
+	s.put("trouble", inBackup+"urbdsetup down r0;; esac")
+	s.exits(1, backUp, "the view has failed")
+	s.sh("urbdadm up r0; urbdadm wait-connect r0; urbdadm primary r0")
+
+	t.Log("A sender that is killed leaves no mount and no restic.")
+	s.put("trouble", inBackup+"echo $$ >"+s.dir+"/pid; kill -KILL $PPID;; esac")
+	s.exits(137, backUp)
+	lab.Eventually(t, patience, "the end of restic", func() error {
+		if text := s.sh(`cat /proc/$(cat pid)/cmdline 2>/dev/null || :`); text != "" {
+			return errors.New(text)
+		}
+		return nil
+	})
+	s.put("trouble", "")
+	s.sh("! grep fuse /proc/mounts | grep -v fusectl | grep -e urbd -e restic")
+	s.expectStates(1)
+
+	t.Log("A store that only appends gets its backups.")
+	s.put("trouble", `[ "$1" != forget ] || { echo Fatal: Access Denied >&2; exit 1; }`)
+	s.sh(backUp, "Access Denied", "States in the repository: 2.")
+	s.put("trouble", "")
+	s.sh("urbdadm restore $PLACE ./image $KEYS")
+	s.expectFile("image", s.content())
+
+	t.Log("After a damaged pack no state counts as whole, until the repository is mended.")
+	s.sh(`pack=$(ls -S repo/data/*/* | head -1); cp $pack saved; chmod u+w $pack; printf damage | dd of=$pack bs=1 seek=100 conv=notrunc`)
+	s.exits(2, "urbdadm backup --check $PLACE $KEYS", "volume0/0000000000/0000000000", "--repair")
+	s.sh("urbdadm backup --list $PLACE $KEYS | tee list; ! grep whole list", "damaged")
+	s.exits(2, backUp, "would share the damaged data")
+	s.exits(2, backUp+" --repair", "has found errors")
+	s.sh(`cp saved $(ls -S repo/data/*/* | head -1); ` + backUp + " --repair")
+	s.sh(backUp+"; urbdadm backup --check $PLACE $KEYS", "States in the repository: 1.", "fits its hash")
+}
+
+// What 0.6 has stored has to open for ever. The sample has a snapshot that was pinned and unpinned, and a backup with a new rule.
+func TestStoredBy06(t *testing.T) {
+	s := newSite(t)
+	want := make([]byte, 20930560)
+	copy(want[5*mib:], bytes.Repeat([]byte("0.6\n"), block/4))
+	check(t, os.CopyFS(s.dir+"/old", os.DirFS("testdata/0.6")))
+	s.sh("urbdadm backup --list restic:old $KEYS", "Z-1  r0        alpha", "snapshot sample, whole", "Z-2", "--keep-last 5")
+	s.sh("urbdadm restore restic:old ./image --state sample $KEYS")
+	s.expectFile("image", want)
+}

@@ -1,0 +1,101 @@
+package restic
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/internal/proc/program"
+)
+
+// A mount is a running "restic mount". It has been unmounted lazily, so it ends when its root is closed, also after a kill.
+type mount struct {
+	root  *os.File // It is the folder of one snapshot.
+	stop  context.CancelFunc
+	ended chan struct{}
+}
+
+// findFusermount knows both names, because only some distributions give the program of FUSE 3 the old one too.
+func findFusermount() (string, error) {
+	if path, err := exec.LookPath("fusermount3"); err == nil {
+		return path, nil
+	}
+	return exec.LookPath("fusermount")
+}
+
+// mountData mounts the data of a state. ctx bounds only the start.
+func (r *Repository) mountData(ctx context.Context, s *state) (_ *mount, err error) {
+	fusermount, err := findFusermount()
+	if err != nil {
+		return nil, errors.New("restic needs the program fusermount to read a state. Install the package fuse3")
+	}
+	point, err := os.MkdirTemp("", "urbd-restic-")
+	if err != nil {
+		return nil, err
+	}
+	defer os.Remove(point)
+	life, stop := context.WithCancel(context.WithoutCancel(ctx))
+	m := &mount{stop: stop, ended: make(chan struct{})}
+	var failure error
+	go func() {
+		defer close(m.ended)
+		failure = r.do(life, &run{args: []string{"mount", "--no-lock", "--quiet", "--tag", dataTag + s.key, point}, isServer: true})
+	}()
+	// O_PATH keeps Go's poller away from the folder.
+	fd := -1
+	for err == nil && fd < 0 {
+		select {
+		case <-m.ended:
+			err = cmp.Or(failure, errors.New("'restic mount' has ended without a word. Repeat the command"))
+		case <-ctx.Done():
+			err = context.Cause(ctx)
+		case <-time.After(20 * time.Millisecond):
+			if _, notYet := os.Stat(point + "/ids"); notYet == nil {
+				if fd, err = unix.Open(fmt.Sprintf("%s/ids/%.8s", point, s.data.ID), unix.O_PATH|unix.O_CLOEXEC, 0); err != nil {
+					err = fmt.Errorf("'restic mount' does not show the state %s: %w. It may have been removed just now", s.Name(), err)
+				}
+			}
+		}
+	}
+	detached := program.Run(context.WithoutCancel(ctx), fusermount, "-u", "-z", point)
+	if fd >= 0 {
+		m.root = os.NewFile(uintptr(fd), point)
+	}
+	if err = cmp.Or(err, detached); err != nil {
+		m.close()
+		return nil, err
+	}
+	return m, nil
+}
+
+// readFile returns a file of a known length. It fails once the mount is closed.
+func (m *mount) readFile(path string, length int64) ([]byte, error) {
+	raw, err := m.root.SyscallConn()
+	if err != nil {
+		return nil, err
+	}
+	var fd int
+	if closed := raw.Control(func(root uintptr) { fd, err = unix.Openat(int(root), path, unix.O_RDONLY|unix.O_CLOEXEC, 0) }); closed != nil || err != nil {
+		return nil, cmp.Or(closed, err)
+	}
+	file := os.NewFile(uintptr(fd), path)
+	defer file.Close()
+	data := make([]byte, length)
+	_, err = io.ReadFull(file, data)
+	return data, err
+}
+
+func (m *mount) close() {
+	m.stop()
+	if m.root != nil {
+		m.root.Close()
+	}
+	<-m.ended
+}

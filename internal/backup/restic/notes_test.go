@@ -1,0 +1,122 @@
+package restic
+
+import (
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/urbd/urbd/internal/backup/folder"
+)
+
+// A shelf is the list of a repository's snapshots. Each has a name for its ID.
+type shelf struct {
+	all  []snapshot
+	turn int64
+	now  time.Time
+}
+
+func (s *shelf) data(key string) {
+	s.now = s.now.Add(time.Hour)
+	s.all = append(s.all, snapshot{ID: "data-" + key, Time: s.now, Tree: "tree-" + key, Tags: []string{ownTag, dataTag + key}})
+}
+
+func (s *shelf) note(id string, n note) {
+	s.turn++
+	n.Turn = s.turn
+	text, _ := noteKind.Encode(n)
+	s.all = append(s.all, snapshot{ID: id, Tags: []string{ownTag, noteTag + base64.RawURLEncoding.EncodeToString(text)}})
+}
+
+func (s *shelf) state(number int64, holds ...string) {
+	key := fmt.Sprint(len(s.all))
+	s.data(key)
+	source := folder.Source{Time: s.now, Volumes: []folder.Volume{{Size: 512}}}
+	s.note("note-"+key, note{Data: key, Tree: "tree-" + key, State: &folder.State{Number: number, Source: source, Whole: s.now, Holds: holds}})
+}
+
+func numbersOf(c *catalog) (numbers []int64) {
+	for _, s := range c.states {
+		numbers = append(numbers, s.Number)
+	}
+	return numbers
+}
+
+// A forget may be interrupted after any part of its snapshots.
+func TestForgetsOnlyWhatNobodyNeeds(t *testing.T) {
+	s := &shelf{now: time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)}
+	s.all = append(s.all, snapshot{ID: "foreign", Tags: []string{dataTag + "x"}})
+	s.note("old-rule", note{Settings: &settings{ID: "R", Keep: folder.DefaultKeep}})
+	s.data("old-orphan")
+	s.state(1, "snapshot.a") // Its key is 3.
+	s.state(2, "snapshot.b") // Its key is 5.
+	s.note("deleted", note{Data: "5", Release: []string{"snapshot.b"}})
+	s.note("damage", note{Data: "3", Damage: "rot"})
+	s.note("mended", note{IsMended: true})
+	s.note("rule", note{Settings: &settings{ID: "R", Keep: folder.Keep{Last: 1}}})
+	s.now = s.now.Add(orphanAge)
+	s.data("young-orphan")
+	s.state(3)
+	s.state(3) // Two senders were at work.
+	slices.Reverse(s.all)
+
+	c, err := catalogOf(s.all)
+	if err != nil {
+		t.Fatal(err)
+	}
+	unneeded := slices.Sorted(slices.Values(c.unneeded()))
+	if want := []string{"damage", "data-5", "data-old-orphan", "deleted", "note-5", "old-rule"}; !slices.Equal(unneeded, want) {
+		t.Fatalf("it forgets %q, want %q", unneeded, want)
+	}
+	for gone := range 1 << len(unneeded) {
+		left := slices.DeleteFunc(slices.Clone(s.all), func(s snapshot) bool {
+			i := slices.Index(unneeded, s.ID)
+			return i >= 0 && gone>>i&1 != 0
+		})
+		c, err := catalogOf(left)
+		if err != nil {
+			t.Fatal(err)
+		}
+		numbers := slices.DeleteFunc(numbersOf(c), func(n int64) bool { return n == 2 })
+		if !slices.Equal(numbers, []int64{1, 3, 3}) || c.damage != "" || c.Keep.Last != 1 || c.states[0].Snapshots()[0] != "a" {
+			t.Fatalf("after the part %b: %+v", gone, c.listing())
+		}
+	}
+}
+
+func TestDataAreAStateOnlyAsTheyWereNoted(t *testing.T) {
+	s := &shelf{now: time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)}
+	s.state(1)
+	s.state(2)
+	s.data("incomplete")
+	s.all[0].Tree = "rewritten"
+	if c, err := catalogOf(s.all); err != nil || !slices.Equal(numbersOf(c), []int64{2}) || len(c.unneeded()) > 0 {
+		t.Errorf("%+v, %v", c, err)
+	}
+	s.all[1].Tags[1] = s.all[1].Tags[1][:100]
+	if _, err := catalogOf(s.all); !errors.Is(err, folder.ErrDamaged) {
+		t.Errorf("a note that is cut short gives %v", err)
+	}
+}
+
+func TestEachPieceOfALargeVolumeHasItsPath(t *testing.T) {
+	p := &pieces{Number: 65535, Size: 1<<40 + 512, PieceSize: pieceSizeFor(1<<40 + 512)}
+	p.entries = make([]entry, p.count())
+	all := &tree{table: &table{Volumes: []*pieces{{Size: 512, PieceSize: mib}, p}}}
+	for _, index := range []int64{0, 255, 256, p.count() - 1} {
+		p.entries[index].version = 1
+		n := all.node(1)
+		for name := range strings.SplitSeq(p.path(index), "/") {
+			child, exists, _ := all.child(n, all.positionOf(n, name))
+			if n = all.node(child.number()); !exists || n.name() != name {
+				t.Fatalf("%s is not found at %s", p.path(index), name)
+			}
+		}
+		if _, length := p.place(index); n != (node{pieceFile, p, index}) || n.attributes().Size != uint64(length) {
+			t.Errorf("%s is %+v", p.path(index), n)
+		}
+	}
+}

@@ -1,0 +1,218 @@
+package restic
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"os/user"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/pattern"
+	"github.com/urbd/urbd/internal/pause"
+	"github.com/urbd/urbd/internal/proc/program"
+)
+
+// This file runs restic, and tells its failures apart.
+
+// A Repository is where restic stores, with all that it needs to get in.
+type Repository struct {
+	Location string // As restic's --repo takes it.
+	Password string
+	Env      []string // These are the keys of the store, as NAME=VALUE.
+
+	Alive func() // If it is not nil, it is called each second in which restic has read or written.
+}
+
+// These are the failures of restic that its callers tell apart.
+var (
+	ErrPassword = errors.New("the password does not open the repository. Check the file of --password-file")
+	errLocked   = fmt.Errorf("%w, or a restic that was killed has left a lock, which ends after 30 minutes", folder.ErrBusy)
+	errMissing  = missing{}
+	errFaulty   = errors.New("restic has found errors in the repository")
+)
+
+// missing is folder.ErrNoCatalog in the words of this place.
+type missing struct{}
+
+func (missing) Error() string { return "it holds no backup. Check the name of the repository" }
+func (missing) Unwrap() error { return folder.ErrNoCatalog }
+
+// Restic before 0.17 exits with 1 for every failure, so its words have to tell them apart.
+var (
+	saysPassword = pattern.Lazy(`wrong password or no key found`)
+	saysLocked   = pattern.Lazy(`repository is already locked`)
+	saysMissing  = pattern.Lazy(`unable to open config file:.*(no such file|(file|key|bucket|name|config/>) does not exist|object doesn't exist|(Blob|Container)NotFound|\(404\))`)
+	saysFaulty   = pattern.Lazy(`repository contains errors`)
+	saysSkipped  = pattern.Lazy(`Ignoring "?[0-9a-f]{8}|(could not|failed to) load snapshot`)
+)
+
+// The patience of a run is for how long restic may neither read nor write. It tries a store that is away again and again, and
+// newer releases for a quarter of an hour. A listing comes first in every command, and has less patience.
+const firstPatience, patience = 45 * time.Second, 150 * time.Second
+
+// A run is one start of restic.
+type run struct {
+	args     []string
+	in       *os.File  // It may be nil.
+	out      io.Writer // It may be nil.
+	dir      *os.File  // If it is not nil, it is the working folder, which need not be mounted anywhere.
+	patience time.Duration
+	isServer bool // It waits for requests, however long, and takes no signal from the terminal.
+
+	said lastLines
+}
+
+// lastLines keeps the end of restic's standard error.
+type lastLines struct {
+	mu   sync.Mutex
+	text []byte
+}
+
+func (l *lastLines) Write(p []byte) (int, error) {
+	const kept = 8 << 10
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.text = append(l.text, p...)
+	l.text = l.text[max(0, len(l.text)-kept):]
+	return len(p), nil
+}
+
+func (l *lastLines) all() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return string(l.text)
+}
+
+// gist returns the first and the last words, without the stack that restic may print.
+func (l *lastLines) gist() string {
+	var lines []string
+	for line := range strings.Lines(l.all()) {
+		if isStack := strings.HasPrefix(line, "\t") || !strings.Contains(line, " "); !isStack && !slices.Contains(lines, line) {
+			lines = append(lines, line)
+		}
+	}
+	if len(lines) > 3 {
+		lines = append(lines[:1], lines[len(lines)-2:]...)
+	}
+	for i := range lines {
+		lines[i] = program.OneLine(lines[i])
+	}
+	return strings.Join(lines, "; ")
+}
+
+// environment leaves out all else of ours, so that a command and a unit reach the store in the same way.
+func (r *Repository) environment() (env []string) {
+	for _, name := range []string{"PATH", "HOME", "TMPDIR", "XDG_CACHE_HOME", "SSH_AUTH_SOCK"} {
+		if value, isSet := os.LookupEnv(name); isSet {
+			env = append(env, name+"="+value)
+		}
+	}
+	if os.Getenv("HOME") == "" { // A unit has none, and restic keeps its cache there.
+		if self, err := user.Current(); err == nil {
+			env = append(env, "HOME="+self.HomeDir)
+		}
+	}
+	return slices.Concat(env, r.Env, []string{"RESTIC_REPOSITORY=" + r.Location, "RESTIC_PASSWORD=" + r.Password})
+}
+
+// do runs restic to its end. If a lock is in the way, it has restic remove those that are stale, and tries once more.
+func (r *Repository) do(ctx context.Context, c *run) error {
+	err := r.doOnce(ctx, c)
+	if errors.Is(err, errLocked) && r.doOnce(ctx, &run{args: []string{"unlock"}}) == nil {
+		err = r.doOnce(ctx, c)
+	}
+	return err
+}
+
+func (r *Repository) output(ctx context.Context, args ...string) ([]byte, error) {
+	var out bytes.Buffer
+	err := r.do(ctx, &run{args: args, out: &out})
+	return out.Bytes(), err
+}
+
+func (r *Repository) doOnce(ctx context.Context, c *run) error {
+	path, err := exec.LookPath("restic")
+	if err != nil {
+		return errors.New("the program restic was not found. Install it")
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	restic := exec.CommandContext(ctx, path, c.args...)
+	if c.dir != nil {
+		// A folder that this process serves must not be entered between fork and exec, because Go may stand still meanwhile.
+		restic = exec.CommandContext(ctx, "/bin/sh", slices.Concat([]string{"-c", `cd /proc/self/fd/3 && exec "$0" "$@"`, path}, c.args)...)
+		restic.ExtraFiles = []*os.File{c.dir}
+	}
+	if c.in != nil {
+		if _, err := c.in.Seek(0, io.SeekStart); err != nil {
+			return err
+		}
+		restic.Stdin = c.in
+	}
+	c.said.text = nil
+	restic.Env, restic.Stdout, restic.Stderr = r.environment(), c.out, &c.said
+	// At SIGINT restic gives up its lock.
+	restic.Cancel, restic.WaitDelay = func() error { return restic.Process.Signal(syscall.SIGINT) }, 5*time.Second
+	restic.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGINT, Setpgid: c.isServer}
+	runtime.LockOSThread() // The kernel sends that signal when the thread ends that has started restic.
+	defer runtime.UnlockOSThread()
+	if err := restic.Start(); err != nil {
+		return cmp.Or(context.Cause(ctx), err)
+	}
+	if !c.isServer {
+		go r.watch(ctx, restic.Process.Pid, c, cancel)
+	}
+	if err = restic.Wait(); err == nil || errors.Is(err, exec.ErrWaitDelay) { // An ssh of restic's may have kept the output open.
+		return context.Cause(ctx)
+	}
+	return cmp.Or(context.Cause(ctx), c.explain(err))
+}
+
+// watch ends a restic that makes no progress. Its messages about further attempts are too short to count.
+func (r *Repository) watch(ctx context.Context, pid int, c *run, cancel context.CancelCauseFunc) {
+	const enough = 64 << 10
+	limit, moved, since := cmp.Or(c.patience, patience), int64(0), time.Now()
+	for pause.For(ctx, time.Second) == nil {
+		var read, written int64
+		text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid)) // A kernel that does not count leaves restic to its own limits.
+		if _, err := fmt.Sscanf(string(text), "rchar: %d\nwchar: %d", &read, &written); err != nil || read+written >= moved+enough {
+			if moved, since = read+written, time.Now(); r.Alive != nil {
+				r.Alive()
+			}
+		} else if time.Since(since) > limit {
+			cancel(fmt.Errorf("the store has not answered restic for %v%s. Check the network and the store", limit, strings.TrimSuffix(": "+c.said.gist(), ": ")))
+		}
+	}
+}
+
+func (c *run) explain(err error) error {
+	const exitMissing, exitLocked, exitPassword = 10, 11, 12
+	exit, hasEnded := errors.AsType[*exec.ExitError](err)
+	if !hasEnded {
+		return err
+	}
+	switch code, words := exit.ExitCode(), c.said.all(); {
+	case code == exitPassword || saysPassword().MatchString(words):
+		return ErrPassword
+	case code == exitLocked || saysLocked().MatchString(words):
+		return errLocked
+	case code == exitMissing || code == 1 && saysMissing().MatchString(words):
+		return errMissing
+	case code < 0:
+		return fmt.Errorf("'restic %s' was killed (%v). 'dmesg' shows whether memory has run out", c.args[0], err)
+	case saysFaulty().MatchString(words):
+		return fmt.Errorf("%w: %s", errFaulty, c.said.gist())
+	}
+	return fmt.Errorf("'restic %s' has failed: %s", c.args[0], cmp.Or(c.said.gist(), err.Error()))
+}

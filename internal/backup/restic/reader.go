@@ -1,0 +1,309 @@
+package restic
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"sync"
+
+	"github.com/urbd/urbd/internal/backup/block"
+	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/view"
+)
+
+// A Reader reads one state, and holds each piece against its digest. Its methods are those of backup.Reader. It writes
+// nothing to the store, and takes no lock.
+type Reader struct {
+	repository *Repository
+	state      *state
+	table      *table
+
+	mount   *mount   // It is nil until the first piece is needed.
+	fetches []*fetch // The last ones, the oldest first.
+	running sync.WaitGroup
+	isWhole map[pieceID]bool
+}
+
+type pieceID struct {
+	volume *pieces
+	index  int64
+}
+
+// A fetch is a piece that is on its way, or has arrived.
+type fetch struct {
+	pieceID
+	done chan struct{} // It is closed when the rest is set.
+	data []byte
+	err  error
+
+	isChecked bool // It belongs to the Reader.
+}
+
+// So many pieces are fetched before they are needed, and so many are kept in memory, with those.
+const ahead, mostFetches = 2, 4
+
+// NewReader opens the state that word names, as for folder.Choose.
+func (r *Repository) NewReader(ctx context.Context, word string) (*Reader, error) {
+	s, t, err := r.openState(ctx, word)
+	if err != nil {
+		return nil, err
+	}
+	return &Reader{repository: r, state: s, table: t, isWhole: map[pieceID]bool{}}, nil
+}
+
+func (r *Repository) openState(ctx context.Context, word string) (*state, *table, error) {
+	c, err := r.readCatalog(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	s, err := c.choose(word)
+	if err != nil {
+		return nil, nil, err
+	}
+	t, err := r.readTable(ctx, s)
+	return s, t, err
+}
+
+func (r *Reader) State() folder.State { return r.state.State }
+
+func (r *Reader) Attachments() (map[string][]byte, error) { return r.table.Attachments, nil }
+
+func (r *Reader) Close() error {
+	if r.mount != nil {
+		r.mount.close()
+	}
+	r.running.Wait()
+	return nil
+}
+
+// start begins to fetch a piece, unless that is under way.
+func (r *Reader) start(id pieceID) *fetch {
+	if i := slices.IndexFunc(r.fetches, func(f *fetch) bool { return f.pieceID == id }); i >= 0 {
+		return r.fetches[i]
+	}
+	f := &fetch{pieceID: id, done: make(chan struct{})}
+	r.fetches = append(slices.Clone(r.fetches[max(len(r.fetches)+1-mostFetches, 0):]), f)
+	r.running.Go(func() {
+		defer close(f.done)
+		_, length := id.volume.place(id.index)
+		f.data, f.err = r.mount.readFile(id.volume.path(id.index), length)
+	})
+	return f
+}
+
+// piece returns the data of a piece that is not zeroes. It begins to fetch the pieces in next.
+func (r *Reader) piece(ctx context.Context, id pieceID, next []int64) (_ []byte, err error) {
+	if r.mount == nil {
+		if r.mount, err = r.repository.mountData(ctx, r.state); err != nil {
+			return nil, err
+		}
+	}
+	f, path := r.start(id), id.volume.path(id.index)
+	for _, index := range next[:min(len(next), ahead)] {
+		r.start(pieceID{id.volume, index})
+	}
+	select {
+	case <-f.done:
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	if f.err != nil {
+		// The mount says only EIO. It may also be that a pruning has moved the blobs, which a new restic knows.
+		if f.data, f.err = r.repository.readFile(ctx, r.state, r.state.data, path); f.err != nil {
+			return nil, f.err
+		}
+		r.mount.close()
+		r.running.Wait()
+		r.mount, r.fetches = nil, []*fetch{f}
+	}
+	if !f.isChecked && sha256.Sum256(f.data) != id.volume.entries[id.index].digest {
+		return nil, fmt.Errorf("%w: %s of %s does not fit its hash", folder.ErrDamaged, path, r.state.Name())
+	}
+	f.isChecked, r.isWhole[id] = true, true
+	return f.data, nil
+}
+
+func (r *Reader) volume(number int) (*pieces, error) {
+	if p := r.table.volume(number); p != nil {
+		return p, nil
+	}
+	return nil, fmt.Errorf("the state %s has no volume %d: 'urbdadm backup --list' shows the volumes", r.state.Name(), number)
+}
+
+func (r *Reader) Check(ctx context.Context, progress folder.Progress) error {
+	var done, total int64
+	for _, p := range r.table.Volumes {
+		total += p.Size
+	}
+	for _, p := range r.table.Volumes {
+		err := r.each(ctx, p, p.withData([]block.Run{{Count: block.Count(p.Size)}}), func(index int64, _ []byte) error {
+			offset, length := p.place(index)
+			progress(done+offset+length, total)
+			return nil
+		})
+		if done += p.Size; err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// withData returns the pieces that some runs touch, and that are not zeroes.
+func (p *pieces) withData(runs []block.Run) (indexes []int64) {
+	index := int64(0)
+	for _, run := range runs {
+		for index = max(index, run.First*block.Size/p.PieceSize); index < p.count() && index*p.PieceSize < run.End()*block.Size; index++ {
+			if !p.entries[index].isZero() {
+				indexes = append(indexes, index)
+			}
+		}
+	}
+	return indexes
+}
+
+// each calls do for some pieces that are not zeroes.
+func (r *Reader) each(ctx context.Context, p *pieces, indexes []int64, do func(index int64, data []byte) error) error {
+	for i, index := range indexes {
+		data, err := r.piece(ctx, pieceID{p, index}, indexes[i+1:])
+		if err == nil {
+			err = do(index, data)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *Reader) Read(ctx context.Context, volume int, take func(*block.Batch) error) error {
+	p, err := r.volume(volume)
+	if err != nil {
+		return err
+	}
+	return r.ReadRuns(ctx, volume, []block.Run{{Count: block.Count(p.Size)}}, take)
+}
+
+func (r *Reader) ReadRuns(ctx context.Context, volume int, runs []block.Run, take func(*block.Batch) error) error {
+	p, err := r.volume(volume)
+	if err != nil {
+		return err
+	}
+	indexes := p.withData(runs)
+	if take == nil {
+		indexes = slices.DeleteFunc(indexes, func(index int64) bool { return r.isWhole[pieceID{p, index}] })
+		return r.each(ctx, p, indexes, func(int64, []byte) error { return nil })
+	}
+	var b block.Batch
+	flush := func() (err error) {
+		if len(b.Runs) > 0 {
+			b.Hash()
+			err = take(&b)
+		}
+		b.Runs, b.Data = b.Runs[:0], b.Data[:0]
+		return err
+	}
+	return r.each(ctx, p, indexes, func(index int64, data []byte) error {
+		first := index * p.PieceSize / block.Size
+		end := first + block.Count(int64(len(data)))
+		for len(runs) > 0 && runs[0].End() <= first {
+			runs = runs[1:]
+		}
+		for i := 0; i < len(runs) && runs[i].First < end; i++ {
+			for number := max(runs[i].First, first); number < min(runs[i].End(), end); number++ {
+				if content := blockOf(data, number-first); !isZero(content) {
+					b.Runs = block.Append(b.Runs, block.Run{First: number, Count: 1})
+					b.Data = append(append(b.Data, content...), zeroes[len(content):block.Size]...)
+				}
+				if len(b.Data) == block.PerBatch*block.Size {
+					if err := flush(); err != nil {
+						return err
+					}
+				}
+			}
+		}
+		return flush()
+	})
+}
+
+// blockOf returns a block of a piece. The last one of a volume may be short.
+func blockOf(data []byte, number int64) []byte {
+	return data[number*block.Size : min((number+1)*block.Size, int64(len(data)))]
+}
+
+func (r *Reader) Extent(_ context.Context, volume int, run block.Run) (block.Run, error) {
+	p, err := r.volume(volume)
+	if err != nil || run.First < 0 || run.Count <= 0 || run.End() > block.Count(p.Size) {
+		return run, errors.Join(err, fmt.Errorf("the state %s has no such blocks of volume %d", r.state.Name(), volume))
+	}
+	perPiece := p.PieceSize / block.Size
+	index := run.First / perPiece
+	run.IsZero = p.entries[index].isZero()
+	for index*perPiece < run.End() && p.entries[index].isZero() == run.IsZero {
+		index++
+	}
+	run.Count = min(run.Count, index*perPiece-run.First)
+	return run, nil
+}
+
+// Differences finds the pieces that differ by their digests. It then fetches those, to tell the blocks.
+func (r *Reader) Differences(ctx context.Context, volume int, present io.ReaderAt, base string, found func(block.Run), progress folder.Progress) error {
+	p, err := r.volume(volume)
+	if err != nil {
+		return err
+	}
+	var known *pieces
+	if base != "" {
+		_, t, err := r.repository.openState(ctx, base)
+		if err != nil {
+			return err
+		}
+		known = t.volume(volume)
+	}
+	buffer := view.Buffer(int(p.PieceSize))
+	// read reads a piece of present. One that cannot be read is reported as a whole, and needs no further look.
+	read := func(index int64) (_ []byte, isRead bool) {
+		offset, length := p.place(index)
+		progress(offset, p.Size)
+		if n, _ := present.ReadAt(buffer[:length], offset); int64(n) < length { // The write may mend that, or says what is wrong.
+			found(block.Run{First: offset / block.Size, Count: block.Count(length)})
+			return nil, false
+		}
+		return buffer[:length], true
+	}
+	// report compares the blocks of a piece. With nil the state has zeroes there.
+	report := func(index int64, has, wants []byte) {
+		for i := range block.Count(int64(len(has))) {
+			if ours := blockOf(has, i); wants == nil && !isZero(ours) || wants != nil && !bytes.Equal(ours, blockOf(wants, i)) {
+				found(block.Run{First: index*p.PieceSize/block.Size + i, Count: 1})
+			}
+		}
+	}
+	var differing []int64
+	for index := range p.count() {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		e := p.entries[index]
+		switch {
+		case p.isSameIn(known, index):
+		case known != nil && known.PieceSize == p.PieceSize && !e.isZero():
+			differing = append(differing, index)
+		default:
+			if has, isRead := read(index); isRead && e.isZero() {
+				report(index, has, nil)
+			} else if isRead && sha256.Sum256(has) != e.digest {
+				differing = append(differing, index)
+			}
+		}
+	}
+	return r.each(ctx, p, differing, func(index int64, data []byte) error {
+		if has, isRead := read(index); isRead {
+			report(index, has, data)
+		}
+		return nil
+	})
+}

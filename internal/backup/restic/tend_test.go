@@ -1,0 +1,80 @@
+package restic
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/urbd/urbd/internal/backup/folder"
+)
+
+func repositoryAt(t *testing.T, location string) *Repository {
+	return &Repository{Location: location, Password: "open-sesame", Env: []string{"RESTIC_CACHE_DIR=" + t.TempDir()}}
+}
+
+func TestTendsOnceADay(t *testing.T) {
+	r := repositoryAt(t, t.TempDir())
+	if err := errors.Join(os.CopyFS(r.Location, os.DirFS("e2e/testdata/0.6")), os.Mkdir(r.Location+"/locks", 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	c, err := r.readCatalog(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.Tended, c.Part = time.Now().Add(-tendPeriod), Parts-1
+	if err := errors.Join(r.tend(t.Context(), c, false), r.tend(t.Context(), c, false)); err != nil {
+		t.Fatal(err)
+	}
+	out, err := r.Do(t.Context(), folder.Order{Task: folder.Watch})
+	if err != nil || c.Part != Parts || out.ReadBack.IsZero() || len(out.States) != 2 || out.IsBusy {
+		t.Errorf("after %d parts: %+v, %v", c.Part, out, err)
+	}
+}
+
+// None of these may look like a place without a backup. restic tries each of them for a long time.
+func TestStoreThatFails(t *testing.T) {
+	if os.Getenv("URBD_LIFE") == "" {
+		t.Skip("run: make long JOB=backup-life")
+	}
+	for name, c := range map[string]struct {
+		answer http.HandlerFunc
+		said   string
+	}{
+		"away":    {nil, "connection refused"},
+		"silent":  {func(_ http.ResponseWriter, q *http.Request) { <-q.Context().Done() }, "has not answered"},
+		"refuses": {func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) }, fmt.Sprint(http.StatusForbidden)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			store := httptest.NewServer(c.answer)
+			if c.answer == nil {
+				store.Close()
+			}
+			defer store.Close()
+			_, err := repositoryAt(t, "rest:"+store.URL).Do(t.Context(), folder.Order{})
+			if t.Log(err); err == nil || errors.Is(err, folder.ErrNoCatalog) || !strings.Contains(err.Error(), c.said) {
+				t.Errorf("want %q", c.said)
+			}
+		})
+	}
+}
+
+func TestOnlyAMissingRepositoryLooksEmpty(t *testing.T) {
+	for words, want := range map[string]bool{
+		"Stat: stat /srv/repo/config: no such file or directory":                  true,
+		"Stat: The specified key does not exist.":                                 true,
+		"Lstat: file does not exist":                                              true,
+		"dial tcp 127.0.0.1:34041: connect: connection refused":                   false,
+		"Stat: The AWS Access Key Id you provided does not exist in our records.": false,
+		"Stat: Access Denied.":                                                    false,
+	} {
+		if saysMissing().MatchString("Fatal: unable to open config file: "+words) != want {
+			t.Errorf("%q is not taken for missing=%v", words, want)
+		}
+	}
+}

@@ -1,0 +1,325 @@
+package restic
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	mathrand "math/rand/v2"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/view"
+)
+
+// ErrDoubted says that the disks differ in a piece, and that this node's copy is not the one which the repository has.
+var ErrDoubted = errors.New("a scrub has found that the disks differ")
+
+// A Writer adds one state. Its methods are those of folder.Writer, except that Store takes a whole view. It keeps no other
+// Writer out, so the state has to follow the newest one again when it is committed.
+type Writer struct {
+	repository *Repository
+	catalog    *catalog
+	request    folder.Request
+
+	before *table   // That of the newest state, or nil.
+	table  *table   // That of the last pass, and at first the same as before.
+	data   snapshot // It has the data of table.
+	key    string   // It is empty until a pass is stored.
+}
+
+// OpenWriter is folder.OpenWriter. It makes the repository if known is empty.
+func (r *Repository) OpenWriter(ctx context.Context, known string) (*Writer, error) {
+	c, err := r.readCatalog(ctx)
+	if isNew := errors.Is(err, errMissing) || err == nil && c.ID == ""; isNew && known != "" {
+		return nil, folder.ErrVanished
+	} else if isNew {
+		c, err = r.create(ctx, c)
+	}
+	return &Writer{repository: r, catalog: c}, err
+}
+
+// create makes the repository if c is nil, and gives it its settings.
+func (r *Repository) create(ctx context.Context, c *catalog) (*catalog, error) {
+	if c == nil {
+		if _, err := r.output(ctx, "init"); err != nil {
+			return nil, err
+		}
+		c = &catalog{}
+	}
+	return c, r.addNote(ctx, c, note{Settings: &settings{ID: rand.Text(), Keep: folder.DefaultKeep, Tended: time.Now().UTC()}}, nil)
+}
+
+// Status describes the repository as it was found.
+func (w *Writer) Status() folder.Status {
+	s := folder.Status{ID: w.catalog.ID}
+	if newest := w.catalog.newest(); newest != nil {
+		s.Newest = new(newest.State)
+	}
+	return s
+}
+
+// Verify has nothing to do, because restic itself stores a piece again whose blobs its index has lost.
+func (w *Writer) Verify(context.Context, folder.Progress) error { return nil }
+
+// Begin decides whether the repository takes a state.
+func (w *Writer) Begin(ctx context.Context, q folder.Request, _ folder.Progress) (err error) {
+	c := w.catalog
+	if w.request = q; c.damage != "" && !q.Force {
+		return fmt.Errorf("%w: %s. A new state would share the damaged data. Mend the repository, and run 'urbdadm backup --repair'", folder.ErrDamaged, c.damage)
+	}
+	if err := w.admit(q); err != nil || q.IsSecondPass {
+		return err
+	}
+	if err := w.repository.setRule(ctx, c, q.Keep); err != nil {
+		return err
+	}
+	if newest := c.newest(); newest != nil && !q.Force {
+		w.before, err = w.repository.readTable(ctx, newest)
+		w.table, w.data = w.before, newest.data
+	}
+	return err
+}
+
+func (w *Writer) admit(q folder.Request) error {
+	if q.Snapshot != "" {
+		if err := w.catalog.listing().CheckNewSnapshot(q.Snapshot); err != nil {
+			return err
+		}
+	}
+	if newest := w.catalog.newest(); newest != nil {
+		return q.Admit(newest.Resource, &newest.State)
+	}
+	return q.Admit("", nil)
+}
+
+// A pass is one run of restic over a view.
+type pass struct {
+	from     view.Source
+	before   *table
+	version  int64
+	progress folder.Progress
+	fail     context.CancelCauseFunc
+
+	mu          sync.Mutex
+	done, total int64
+	unread      int64
+	digests     map[*pieces][][sha256.Size]byte // Those of the pieces that have been read. They become entries after the run.
+}
+
+// Store has restic read the pieces that the view lists as changed. It returns how many bytes it has read from the view.
+func (w *Writer) Store(ctx context.Context, from view.Source, progress folder.Progress) (read int64, _ error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	// No version comes back, whatever the clock says, because its fraction of a second is random.
+	version := max(from.Info().Time.Unix(), 1)*int64(time.Second) + mathrand.Int64N(int64(time.Second))
+	p := &pass{from: from, before: w.before, version: version, progress: progress, fail: cancel, digests: map[*pieces][][sha256.Size]byte{}}
+	next := &table{Attachments: w.request.Attachments}
+	for _, v := range from.Volumes() {
+		planned, err := p.plan(ctx, v, w.table.volume(v.Number()), w.repository.Alive)
+		if err != nil {
+			return 0, err
+		}
+		next.Volumes = append(next.Volumes, planned)
+	}
+	isSame := func(a, b *pieces) bool { return slices.Equal(a.entries, b.entries) }
+	if w.request.IsSecondPass && slices.EqualFunc(next.Volumes, w.table.Volumes, isSame) {
+		return 0, nil
+	}
+	key, parent := rand.Text()[:16], []string{"--force"}
+	if w.table != nil {
+		parent = []string{"--parent", w.data.ID}
+	}
+	progress(0, p.total)
+	err := (&tree{table: next, load: p.load}).serve(func(root *os.File) error {
+		return w.repository.do(ctx, &run{args: slices.Concat(backupArgs(dataTag+key), parent, []string{"--ignore-inode", "."}), dir: root})
+	})
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if err == nil && p.unread > 0 {
+		err = fmt.Errorf("restic has passed over %d pieces that have changed. Check the variables of --env-file", p.unread)
+	}
+	if err != nil {
+		return p.done, err
+	}
+	for volume, digests := range p.digests {
+		for i, digest := range digests {
+			if e := &volume.entries[i]; e.version == version && digest == digestOfZeroes {
+				*e = entry{}
+			} else if e.version == version {
+				e.digest = digest
+			}
+		}
+	}
+	if w.catalog, err = w.repository.readCatalog(ctx); err != nil {
+		return p.done, err
+	}
+	data := w.catalog.dataOf(key)
+	if data == nil {
+		return p.done, errors.New("the repository does not list the snapshot that restic has just stored. Check the store")
+	}
+	w.table, w.data, w.key = next, *data, key
+	return p.done, nil
+}
+
+// digestOfZeroes marks a piece that was read and is zeroes. It is the digest of an empty file.
+var digestOfZeroes = sha256.Sum256(nil)
+
+// plan returns the pieces of a volume. Those that have to be read have the version of this pass, and no digest yet.
+func (p *pass) plan(ctx context.Context, v view.Volume, parent *pieces, alive func()) (*pieces, error) {
+	next := &pieces{Number: v.Number(), Size: v.Size(), PieceSize: pieceSizeFor(v.Size())}
+	changes, isKnown := v.Changes()
+	if isKnown && parent != nil && parent.Size == next.Size {
+		next.PieceSize, next.entries = parent.PieceSize, slices.Clone(parent.entries)
+	} else {
+		next.entries, changes = make([]entry, next.count()), slices.Values([]view.Range{{Length: next.Size}})
+	}
+	p.digests[next] = make([][sha256.Size]byte, next.count())
+	var index, knownUntil int64
+	var isHole bool
+	for changed := range changes {
+		for index = max(index, changed.Offset/next.PieceSize); index*next.PieceSize < changed.End(); index++ {
+			offset, length := next.place(index)
+			if offset >= knownUntil {
+				const longest = 1 << 30 // It keeps a look for holes short.
+				extent, isZero, err := v.Extent(offset, longest)
+				if err = cmp.Or(err, context.Cause(ctx)); err != nil {
+					return nil, fmt.Errorf("look for holes in volume %d: %w", v.Number(), err)
+				}
+				if knownUntil, isHole = offset+extent, isZero; alive != nil {
+					alive()
+				}
+			}
+			if next.entries[index] = (entry{}); !isHole || knownUntil < offset+length || p.doubtIn(next, index) != nil {
+				next.entries[index].version = p.version
+				p.total, p.unread = p.total+length, p.unread+1
+			}
+		}
+	}
+	return next, nil
+}
+
+// doubtIn returns a range of a piece in which the disks differ, or nil.
+func (p *pass) doubtIn(volume *pieces, index int64) *view.Range {
+	offset, length := volume.place(index)
+	for _, d := range p.from.Info().Doubted[volume.Number] {
+		if d.Offset < offset+length && offset < d.End() {
+			return &d
+		}
+	}
+	return nil
+}
+
+var zeroes [mib]byte
+
+func isZero(data []byte) bool {
+	for part := range slices.Chunk(data, len(zeroes)) {
+		if !bytes.Equal(part, zeroes[:len(part)]) {
+			return false
+		}
+	}
+	return true
+}
+
+// load is that of the tree. A failure ends restic, which would go on without the piece.
+func (p *pass) load(volume *pieces, index int64, buffer []byte) (data []byte, err error) {
+	defer func() {
+		if err != nil {
+			p.fail(err)
+		}
+	}()
+	offset, length := volume.place(index)
+	data = buffer[:length]
+	for at := int64(0); at < length; at += mib {
+		part := view.Range{Offset: offset + at, Length: min(mib, length-at)}
+		if err := p.from.Gather(volume.Number, data[at:][:part.Length], []view.Range{part}); err != nil {
+			return nil, fmt.Errorf("read volume %d from byte %d on: %w", volume.Number, part.Offset, err)
+		}
+	}
+	if isZero(data) {
+		data = nil
+	}
+	digest := sha256.Sum256(data)
+	if err := p.checkUndoubted(volume, index, digest); err != nil {
+		return nil, err
+	}
+	// restic also reads a piece whose blobs its index has lost. The table then has to be right for what it stores.
+	if e := volume.entries[index]; e.version != p.version {
+		if digest != e.digest {
+			return nil, fmt.Errorf("%s has changed although the daemon has noted no write. Repeat the command with --force", volume.path(index))
+		}
+		return data, nil
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if noted := &p.digests[volume][index]; *noted == [sha256.Size]byte{} {
+		p.done, p.unread = p.done+length, p.unread-1
+	}
+	p.digests[volume][index] = digest
+	p.progress(p.done, p.total)
+	return data, nil
+}
+
+// checkUndoubted refuses to replace a stored piece by one of two copies that differ, as a folder does for a block.
+func (p *pass) checkUndoubted(volume *pieces, index int64, digest [sha256.Size]byte) error {
+	doubted, stored := p.doubtIn(volume, index), p.before.volume(volume.Number)
+	if doubted == nil || stored == nil || stored.PieceSize != volume.PieceSize || index >= stored.count() {
+		return nil
+	}
+	if e := stored.entries[index]; e.digest == digest || e.isZero() && digest == digestOfZeroes {
+		return nil
+	}
+	return fmt.Errorf("%w at offset %d of volume %d, and this one also differs from the repository there. "+
+		"Use another node, or choose a copy with 'urbdadm scrub --keep NODE'", ErrDoubted, doubted.Offset, volume.Number)
+}
+
+// Commit makes the data of the last pass a state.
+func (w *Writer) Commit(ctx context.Context) (folder.State, error) {
+	q := w.request
+	q.AnyDate = true // A sender that began later may have been quicker.
+	if err := w.admit(q); err != nil {
+		return folder.State{}, err
+	}
+	s := folder.State{Number: 1, Source: q.Source, Attached: len(q.Attachments), Whole: time.Now().UTC()}
+	if newest := w.catalog.newest(); newest != nil {
+		s.Number += newest.Number
+	}
+	if q.Snapshot != "" {
+		s.Holds = []string{folder.SnapshotHolder(q.Snapshot)}
+	}
+	for _, p := range w.table.Volumes {
+		before := w.before.volume(p.Number)
+		for i := range p.count() {
+			if _, length := p.place(i); !p.isSameIn(before, i) && !p.entries[i].isZero() {
+				s.Changed += length
+			}
+		}
+	}
+	label := stateTag + strings.TrimSuffix(s.Name()+":"+w.key+":"+q.Snapshot, ":")
+	return s, w.repository.addNote(ctx, w.catalog, note{Data: w.key, Tree: w.data.Tree, State: &s}, w.table.write, label)
+}
+
+// Prune tends the repository. That may fail, as in a store that only appends, and the backup is good all the same.
+func (w *Writer) Prune(ctx context.Context, _ folder.Progress) (p folder.Pruned, _ error) {
+	if !w.request.IsUrgent {
+		if err := w.repository.tend(ctx, w.catalog, false); ctx.Err() != nil {
+			return p, context.Cause(ctx)
+		} else if errors.Is(err, folder.ErrDamaged) {
+			p.Damage = w.catalog.damage
+		} else if err != nil {
+			p.Warning = fmt.Sprintf("Earlier states were not removed or not read back: %v", err)
+		}
+	}
+	p.Kept = len(w.catalog.states)
+	return p, nil
+}
+
+// Close has nothing to give up.
+func (w *Writer) Close() error { return nil }

@@ -1,0 +1,124 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"sync/atomic"
+
+	"github.com/urbd/urbd/internal/backup/block"
+	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/link"
+	"github.com/urbd/urbd/internal/view"
+)
+
+// A writer adds one state to a place of any kind. Its methods are those of folder.Writer, except that Store takes a whole view.
+type writer interface {
+	Status() folder.Status
+	Verify(context.Context, folder.Progress) error
+	Begin(context.Context, folder.Request, folder.Progress) error
+	Store(context.Context, view.Source, folder.Progress) (read int64, _ error)
+	Commit(context.Context) (folder.State, error)
+	Prune(context.Context, folder.Progress) (folder.Pruned, error)
+	Close() error
+}
+
+// openWriter is folder.OpenWriter.
+func (o *Options) openWriter(ctx context.Context, known string) (writer, error) {
+	p := o.Place
+	if p.Restic != "" {
+		var signs atomic.Int64
+		repository, err := p.repository(func() {
+			if o.Progress != nil {
+				o.Progress(Waiting, signs.Add(1), 0)
+			}
+		})
+		if err != nil {
+			return nil, err
+		}
+		return repository.OpenWriter(ctx, known)
+	}
+	if p.isFar() {
+		c, err := p.connect(ctx, o.Stderr, func(c *link.Client) error { return c.OpenWriter(p.Path, known) })
+		return &folderWriter{blockWriter: c, place: p, stderr: o.Stderr}, err
+	}
+	w, dir, err := folder.OpenWriter("", p.Path, known)
+	return &folderWriter{blockWriter: localWriter{w, dir}, place: p}, err
+}
+
+// blockWriter is a folder.Writer here or on another machine.
+type blockWriter interface {
+	Status() folder.Status
+	Verify(context.Context, folder.Progress) error
+	Alive() error
+	Begin(context.Context, folder.Request, folder.Progress) error
+	BeginVolume() (stored int64, err error)
+	Compare([]block.Run, block.Hash) ([]block.Hash, error)
+	Put(*block.Batch) error
+	Commit() (folder.State, error)
+	Prune(context.Context, folder.Progress) (folder.Pruned, error)
+	Close() error
+}
+
+// folderWriter is the writer of a folder. It names a snapshot by an order, which a receiver of 0.5 takes too. No other sender
+// can take that name or prune that state, because the blockWriter has the folder meanwhile.
+type folderWriter struct {
+	blockWriter
+	place  Place
+	stderr io.Writer
+
+	snapshot string
+	state    folder.State
+}
+
+func (w *folderWriter) Begin(ctx context.Context, q folder.Request, progress folder.Progress) error {
+	if w.snapshot = q.Snapshot; w.snapshot != "" {
+		l, err := w.place.List(ctx, w.stderr)
+		if err == nil {
+			err = l.CheckNewSnapshot(w.snapshot)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return w.blockWriter.Begin(ctx, q, progress)
+}
+
+func (w *folderWriter) Store(ctx context.Context, from view.Source, progress folder.Progress) (read int64, err error) {
+	s := &sender{w: w.blockWriter, from: from, progress: progress}
+	for _, v := range from.Volumes() {
+		s.total += v.Size()
+	}
+	for _, v := range from.Volumes() {
+		if err = s.sendVolume(ctx, v); err != nil {
+			break
+		}
+	}
+	return s.read, err
+}
+
+func (w *folderWriter) Commit(context.Context) (_ folder.State, err error) {
+	w.state, err = w.blockWriter.Commit()
+	return w.state, err
+}
+
+// Prune names only a state that it has read back whole.
+func (w *folderWriter) Prune(ctx context.Context, progress folder.Progress) (folder.Pruned, error) {
+	left, err := w.blockWriter.Prune(ctx, progress)
+	if err == nil && left.Damage == "" && w.snapshot != "" {
+		if _, err = w.place.Hold(ctx, w.state.Name(), folder.SnapshotHolder(w.snapshot), w.stderr); err != nil {
+			err = fmt.Errorf("it has not got its name: %w", err)
+		}
+	}
+	return left, err
+}
+
+// sent returns how many bytes a writer has sent through ssh.
+func sent(w writer) int64 {
+	if f, isFolder := w.(*folderWriter); isFolder {
+		if c, isFar := f.blockWriter.(*link.Client); isFar {
+			return c.Sent()
+		}
+	}
+	return 0
+}
