@@ -71,6 +71,9 @@ func sightsOf(node, resource string, f *health.Finding) (sights []news.Sight) {
 		switch {
 		case allnodes.IsOfWholeCluster(f) || f.Kind == health.ServiceDown || f.Kind == health.ServiceHeld:
 			subject, about = string(f.Kind), ""
+		case f.Kind == health.VotesUnwritable: // A node says that of its folder, and its peers say it of each volume.
+			about = cmp.Or(peer, node)
+			subject = string(f.Kind) + " " + about
 		case ofOwnNode[f.Kind] != "":
 			subject = ofOwnNode[f.Kind] + " " + node
 		case peer == "":
@@ -83,7 +86,7 @@ func sightsOf(node, resource string, f *health.Finding) (sights []news.Sight) {
 			about = node + " and " + peer
 		}
 		target := resource
-		if f.Volume != nil {
+		if f.Volume != nil && f.Kind != health.VotesUnwritable {
 			target = fmt.Sprint(resource, "/", *f.Volume)
 		}
 		sights = append(sights, news.Sight{Topic: target + " " + subject, Level: news.Level(f.Level),
