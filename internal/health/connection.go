@@ -178,7 +178,23 @@ func (j *judge) notConnected(absent []*control.Connection) {
 	if i := slices.IndexFunc(absent, func(c *control.Connection) bool { return c.Facts.LastRole == genl.RolePrimary }); i >= 0 && !isStandAlone(first) {
 		j.addLostPrimary(&f, names[i])
 	}
+	if !isStandAlone(first) && first.Net.Witness == "" && j.goesOnAsPrimary() {
+		f.Next = strings.TrimSuffix(f.Next, ".") + ". " + j.howToReplace(names)
+	}
 	j.add(f)
+}
+
+// goesOnAsPrimary reports whether this node serves the resource, so that apply would build on its data.
+func (j *judge) goesOnAsPrimary() bool {
+	return j.r.Info.Role == genl.RolePrimary && j.allVolumes(func(v *volume) bool { return v.Info.HasQuorum })
+}
+
+func (j *judge) howToReplace(absent []string) string {
+	arguments := "as HOST:DISK or HOST:none"
+	if slices.ContainsFunc(j.r.Connections, func(c control.Connection) bool { return c.Net.Witness != "" }) {
+		arguments = "as HOST:DISK, with --witness and --token-file"
+	}
+	return fmt.Sprintf("If %s is lost for good, give 'urbdadm apply %s' all nodes that the resource shall have, %s.", prose.List(absent, "or"), j.r.Name, arguments)
 }
 
 // isHeldByDisk reports whether a connection is not tried again, because a disk here has not finished what came over the last one.

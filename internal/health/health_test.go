@@ -82,6 +82,8 @@ func TestJudge(t *testing.T) {
 		{"a client is away", 3, func(s scene) { s.loseGamma(); s.onGamma.Conf.Bitmap = false }, Warning, "not-connected", []string{"no copy is missing"}},
 		{"nobody listens", 2, func(s scene) { lose(s.beta, genl.Connecting, state.CauseNobodyListens) }, Warning, "not-connected",
 			[]string{"Run on beta: urbdadm health r0", "only good copy", "split brain"}},
+		{"a peer of a Primary may be lost for good", 3, func(s scene) { s.loseGamma(); s.Info.Role = genl.RolePrimary }, Warning, "not-connected",
+			[]string{"If gamma is lost for good, give 'urbdadm apply r0' all nodes"}},
 		{"the port is taken", 2, func(s scene) { lose(s.beta, genl.Connecting, state.CausePortInUse) }, Warning, "not-connected", []string{"ss -ltnp"}},
 		{"disconnected", 2, func(s scene) { lose(s.beta, genl.StandAlone, state.CauseDisconnect) }, Warning, "not-connected", []string{"urbdadm connect r0:beta"}},
 		{"two Primaries meet, and this one has written", 2, func(s scene) {
