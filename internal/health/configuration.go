@@ -19,10 +19,33 @@ type Comparison struct {
 	OtherDisks []string
 	// MissingHandlers name the handlers that could not be run.
 	MissingHandlers []string
+	// OpenHandlers are the handlers with arguments that every user can read.
+	OpenHandlers []OpenHandler
 	// MissingAddresses name the paths whose address this machine does not have.
 	MissingAddresses []string
 	// IsNotEnabled says that systemd has started the resource, and would not do so at the next boot.
 	IsNotEnabled bool
+}
+
+// An OpenHandler is a handler in a file that is not private.
+type OpenHandler struct {
+	Name, File      string
+	SeemsToBeSecret bool
+}
+
+// openHandlers warns only of what looks like a password, because most handlers of DRBD's manual have a harmless argument.
+func (j *judge) openHandlers() {
+	for _, h := range j.File.OpenHandlers {
+		text := fmt.Sprintf("Every user can read the handler %s in %s", h.Name, h.File)
+		if !h.SeemsToBeSecret {
+			j.note("%s. If it has a password, run: chmod o= %s", text, h.File)
+			continue
+		}
+		f := Finding{Kind: BadHandler, Level: Warning, Reason: text + ", and it seems to have a password.", Doing: doingNothing,
+			Risk: "Whoever can log in here can use that password."}
+		f.Advise("Make the file private, and then change the password.", Command{j.Node, []string{"chmod", "o=", h.File}})
+		j.add(f)
+	}
 }
 
 func (j *judge) configuration() {
@@ -60,6 +83,7 @@ func (j *judge) configuration() {
 		f.Advise(fmt.Sprintf("Install the program on %s, or correct the section 'handlers' there.", j.Node))
 		j.add(f)
 	}
+	j.openHandlers()
 	if len(file.MissingAddresses) > 0 {
 		f := Finding{Kind: PathDown, Level: Warning, Reason: strings.Join(file.MissingAddresses, " "), Doing: "The daemon uses the other paths.",
 			Risk: "The connection has fewer paths to fall back on than you have configured."}

@@ -46,6 +46,13 @@ func TestFileAgainstWhatRuns(t *testing.T) {
 		}
 	}
 
+	// A handler's arguments are as private as its file.
+	a.Shell(`sed 's|^disk {|handlers { fence-peer "true -l admin -p hunter2"; split-brain "true root"; } &|' /etc/urbd.conf >/run/edited.conf; chmod 644 /run/edited.conf`)
+	says(t, a, "-c /run/edited.conf health r0", 1, "fence-peer in /run/edited.conf, and it seems to have a password", "chmod o= /run/edited.conf", "split-brain in /run/edited.conf. If it has")
+	a.Shell("mkdir -m 700 /run/own; cp /run/edited.conf /run/own; chmod o= /run/edited.conf")
+	says(t, a, "-c /run/edited.conf health r0", 0)
+	says(t, a, "-c /run/own/edited.conf health r0", 0)
+
 	a.Run("urbdadm", "net-options", "--ping-int=7", r0)
 	obey(c, onlyFinding(t, a, health.ConfigDiffers, "ping-int"))
 	says(t, a, "health", 0)

@@ -36,3 +36,11 @@ func Public(line string) string {
 		return found[1] + " " + Blank
 	}
 }
+
+// usualSecret has the usual forms of a password. A value that begins like a path, an option or an expansion is none.
+var usualSecret = pattern.Lazy(`(?i)(?:pass(?:word|wd|phrase)?|pwd|secret|token|key|bearer)[=: ]+["']?[^\s"'$\x60/<-]` +
+	`|\s-p *["']?\d*[^\s\d"'$\x60/<;-]` + // The fence agents and ipmitool have this option. A number is a port, or a percentage.
+	`|://[^\s/:@]+:[^\s/@$]+@`)
+
+// SeemsSecret reports whether a line has a password in one of the usual forms. Other lines may have one too.
+func SeemsSecret(line string) bool { return usualSecret().MatchString(line) }

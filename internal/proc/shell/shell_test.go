@@ -38,3 +38,25 @@ func TestCallHidesTheLine(t *testing.T) {
 		t.Errorf("%v:\n%s", c.ProcessState, text)
 	}
 }
+
+func TestSeemsSecret(t *testing.T) {
+	for line, want := range map[string]bool{
+		"fence_ipmilan -a 10.0.0.2 -l admin -p hunter2":               true,
+		"ipmitool -U admin -Phunter2 power off":                       true,
+		"fence_apc --password='a b'":                                  true,
+		"PGPASSWORD=hunter2 psql":                                     true,
+		"curl https://ops:hunter2@example.org/page":                   true,
+		"curl -H 'Authorization: Bearer abc' example.org":             true,
+		"/usr/lib/drbd/notify-split-brain.sh root":                    false,
+		"PGPASSWORD=$(cat /root/password) psql":                       false,
+		"fence_apc --password-script /root/password":                  false,
+		"page --key /root/key":                                        false,
+		"mkdir -p /run/page":                                          false,
+		"ssh -p 2222 beta poweroff":                                   false,
+		"/usr/lib/drbd/snapshot-resync-target-lvm.sh -p 15 -- -c 16k": false,
+	} {
+		if SeemsSecret(line) != want {
+			t.Errorf("%s: want %v", line, want)
+		}
+	}
+}

@@ -1,10 +1,23 @@
 package promoter
 
 import (
+	"os"
 	"strings"
 	"testing"
 	"time"
 )
+
+// The manual's way to hand a password over shows it on no command line, and neither does the line itself.
+func TestCheckShowsNoPassword(t *testing.T) {
+	file := t.TempDir() + "/password"
+	if err := os.WriteFile(file, []byte("from-the-file"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	line := `OTHER=from-the-line PASSWORD=$(cat ` + file + `) sh -c 'test ${#PASSWORD} = 13 && cat /proc/$$/cmdline /proc/$PPID/cmdline'; exit 1`
+	if got := runCheck(t.Context(), line, time.Minute); !strings.Contains(got, "cmdline") || strings.Contains(got, "from-the") {
+		t.Errorf("the command lines are %q", got)
+	}
+}
 
 func TestRunCheck(t *testing.T) {
 	for command, want := range map[string]string{

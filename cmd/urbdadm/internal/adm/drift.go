@@ -12,6 +12,7 @@ import (
 
 	"github.com/urbd/urbd/control/config"
 	"github.com/urbd/urbd/internal/health"
+	"github.com/urbd/urbd/internal/proc/shell"
 )
 
 // This file tells "health" in what a running resource differs from its configuration. It compares as adjust.go does,
@@ -55,6 +56,7 @@ func (a *app) compareWithFile(t target, run *running, notEnabled map[string]bool
 	d.volumes()
 	d.connections()
 	d.handlers()
+	d.openHandlers()
 	d.addresses(a.isLocal)
 	d.IsNotEnabled = notEnabled["urbd@"+t.res.Name+".service"]
 	return &d.Comparison
@@ -190,6 +192,29 @@ func (d *drift) handlers() {
 	if !canFence && slices.ContainsFunc(d.t.links(), fences) {
 		d.MissingHandlers = append(d.MissingHandlers, "The option fencing is set, and the handler fence-peer is not.")
 	}
+}
+
+// openHandlers looks for handlers whose arguments other users can read in the configuration.
+func (d *drift) openHandlers() {
+	for _, h := range d.t.res.Handlers {
+		if shell.Public(h.Value) != strings.TrimSpace(h.Value) && isOpenToAll(h.Pos.File) {
+			d.OpenHandlers = append(d.OpenHandlers, health.OpenHandler{Name: h.Option.Name, File: h.Pos.File, SeemsToBeSecret: shell.SeemsSecret(h.Value)})
+		}
+	}
+}
+
+// isOpenToAll reports whether the modes of a file and of the folders above it let every user read it.
+func isOpenToAll(file string) bool {
+	path, err := filepath.Abs(file)
+	if err == nil {
+		path, err = filepath.EvalSymlinks(path)
+	}
+	for needed := fs.FileMode(0o004); err == nil && path != "/"; path, needed = filepath.Dir(path), 0o001 {
+		if info, err := os.Stat(path); err != nil || info.Mode()&needed == 0 {
+			return false
+		}
+	}
+	return err == nil
 }
 
 // addresses looks for paths that stand by, and could not be used. If this process sees none of a connection's
