@@ -150,6 +150,9 @@ func test(ctx context.Context, r *reply) error {
 	return nil
 }
 
+// RemoveHere ends the messages of this machine.
+func RemoveHere() error { return remove(context.Background()) }
+
 // remove takes the settings away last, so that health tells of a removal that has got stuck.
 func remove(ctx context.Context) error {
 	if err := stop(ctx); err != nil {

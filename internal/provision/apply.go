@@ -129,11 +129,14 @@ func (c *change) carryOut() error {
 		if err := c.keepLastCopies(stage); err != nil {
 			return err
 		}
+		if err := c.letRecordBegin(stage); err != nil {
+			return err
+		}
 		for _, s := range stage.Steps {
 			if c.texts[i] == nil && s.Action != reshape.Await {
 				continue
 			}
-			if err := c.doStep(s, stage.Change == reshape.Join && s.Node == stage.Node, c.texts[i][s.Node]); err != nil {
+			if err := c.doStep(s, stage, c.texts[i][s.Node]); err != nil {
 				return err
 			}
 		}
@@ -153,11 +156,11 @@ func (c *change) carryOut() error {
 	return nil
 }
 
-func (c *change) doStep(s reshape.Step, joins bool, text string) (err error) {
-	p := c.find(s.Node)
+func (c *change) doStep(s reshape.Step, stage reshape.Stage, text string) (err error) {
+	p, joins := c.find(s.Node), stage.Change == reshape.Join && s.Node == stage.Node
 	switch s.Action {
 	case reshape.Prepare:
-		err = c.prepare(p)
+		err = c.prepare(p, stage)
 	case reshape.Configure:
 		if joins {
 			_, err = p.do(stepEnrol, changeRequest{})
@@ -166,7 +169,11 @@ func (c *change) doStep(s reshape.Step, joins bool, text string) (err error) {
 			_, err = p.do(stepWrite, changeRequest{Text: []byte(text)})
 		}
 	case reshape.Adjust:
-		_, err = p.do(stepAdjust, changeRequest{SkipDisk: s.SkipDisk, WaivesRedundancy: s.WaivesRedundancy})
+		q := changeRequest{SkipDisk: s.SkipDisk, WaivesRedundancy: s.WaivesRedundancy}
+		if stage.AsClient && !joins {
+			q.NewClient = stage.Node
+		}
+		_, err = p.do(stepAdjust, q)
 	case reshape.Retire:
 		err = c.retire(p)
 	case reshape.Forget:
@@ -179,15 +186,17 @@ func (c *change) doStep(s reshape.Step, joins bool, text string) (err error) {
 	return err
 }
 
-func (c *change) prepare(p *participant) error {
+func (c *change) prepare(p *participant, stage reshape.Stage) error {
 	t := c.targets[p.name]
-	if t.now == nil {
+	if t.now == nil && stage.Change == reshape.Join {
 		if _, err := p.do(stepUnvote, changeRequest{}); err != nil {
 			return err
 		}
 	}
-	if err := c.introduce(p); err != nil {
-		return err
+	if stage.Change == reshape.Join { // A node that gets its disk in a later stage is known by then.
+		if err := c.introduce(p); err != nil || stage.AsClient {
+			return err
+		}
 	}
 	for _, d := range t.newDisks {
 		q := changeRequest{Volume: d.volume, Slots: d.slots, Need: d.need, Sums: d.sums, Stamp: c.stamp(p, d.volume), Disk: d.data, MetaDisk: d.meta}
@@ -231,10 +240,11 @@ func (c *change) retire(p *participant) error {
 		}
 	}
 	for _, s := range []step{stepDown, stepRemove} {
-		r, err := p.do(s, changeRequest{})
+		r, err := p.do(s, changeRequest{Leaves: true})
 		if err != nil {
 			return err
 		}
+		showNotes(c.out, r.Notes)
 		r.Left.showLeft(c.out, p.name)
 	}
 	return nil

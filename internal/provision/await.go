@@ -7,8 +7,10 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/health"
 	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/internal/provision/reshape"
+	"github.com/urbd/urbd/replication/forecast"
 )
 
 const (
@@ -111,4 +113,21 @@ func (c *change) connectionLacks(name string, conn *control.Connection, needsDis
 		}
 	}
 	return ""
+}
+
+// letRecordBegin comes before a client of a rescue gets its disk. All nodes are connected then, and are about to make a
+// record. Under a record, a disk that waits for its resync does not raise the minimum redundancy, not even for the moment
+// until that is waived. The rescue goes on also if no record comes.
+func (c *change) letRecordBegin(s reshape.Stage) error {
+	if !s.Rescues || s.Change != reshape.GainDisk || c.cluster.Quorum != forecast.Majority || c.lead.Definition.EndsRecord != "" {
+		return nil
+	}
+	nodes := slices.DeleteFunc(c.reached(), func(p *participant) bool { return c.targets[p.name].wanted == nil })
+	lacksRecord := func(p *participant) bool { return !c.allVolumes(p, health.HasPromise) }
+	for deadline := time.Now().Add(settleLimit); time.Now().Before(deadline); time.Sleep(pollPeriod) {
+		if err := c.refresh(nodes); err != nil || !slices.ContainsFunc(nodes, lacksRecord) {
+			return err
+		}
+	}
+	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"syscall"
 	"time"
@@ -19,7 +20,6 @@ import (
 	"github.com/urbd/urbd/internal/filelock"
 	"github.com/urbd/urbd/internal/folders"
 	"github.com/urbd/urbd/internal/kept"
-	"github.com/urbd/urbd/internal/notify/notifyfile"
 	"github.com/urbd/urbd/internal/ondisk/knownpeers"
 	"github.com/urbd/urbd/internal/proc/systemd"
 	"github.com/urbd/urbd/internal/service"
@@ -63,7 +63,13 @@ func (a *agent) doChange(s step, q *changeRequest, r *changeReply) (err error) {
 	case stepWrite:
 		err = a.writeText(q.Text)
 	case stepAdjust:
-		if err = a.adjust(q.SkipDisk); err == nil {
+		if q.NewClient != "" {
+			err = a.addClient(q.NewClient)
+		}
+		if err == nil {
+			err = a.adjust(q.SkipDisk)
+		}
+		if err == nil {
 			err = a.forgetFormerVolumes()
 		}
 		if err == nil && q.WaivesRedundancy {
@@ -87,7 +93,12 @@ func (a *agent) doChange(s step, q *changeRequest, r *changeReply) (err error) {
 		}
 	case stepRemove:
 		r.Left = a.leftovers()
-		err = a.removeResource()
+		if q.Leaves {
+			r.Notes, err = a.endMessages()
+		}
+		if err == nil {
+			err = a.removeResource()
+		}
 	default:
 		err = fmt.Errorf("the step %q is unknown", s)
 	}
@@ -102,7 +113,7 @@ func (a *agent) inspect(q *changeRequest) (*inspection, error) {
 	}
 	a.survey = s
 	found := &inspection{survey: *s, Text: []byte(s.Existing), Named: q.Volume, HasService: servicefile.Exists(a.job.Resource),
-		HasBackup: farcopy.Look(a.job.Resource) != nil, HasMessages: a.only == nil && notifyfile.Exists()}
+		HasBackup: farcopy.Look(a.job.Resource) != nil}
 	found.Existing, found.Kept = "", a.leftovers()
 	if s, _ := servicefile.Read(a.job.Resource); s != nil { // The health of the node tells of a file that cannot be read.
 		found.ServiceMode = s.Mode
@@ -183,6 +194,21 @@ func (a *agent) enrol() error {
 		return nil
 	}
 	return systemd.Enable(context.Background(), "urbd.service", a.unit())
+}
+
+// addClient makes a peer without a disk known to a daemon that has no record. A new peer counts as a lost disk until a second
+// command has made it a client. So it begins with an option that keeps it out of the count, and that adjust takes back.
+func (a *agent) addClient(name string) error {
+	r, err := a.state()
+	if err != nil || r == nil || slices.ContainsFunc(r.Devices, func(d control.Device) bool { return d.Stats.Promise == recordPromise }) ||
+		slices.ContainsFunc(r.Connections, func(k control.Connection) bool { return sameName(k.Net.Name, name) }) {
+		return err
+	}
+	peer := a.job.Resource + ":" + name
+	if err := run(a.self, "new-peer", peer, "--allow-remote-read=no"); err != nil {
+		return err
+	}
+	return run(a.self, "peer-device-options", peer)
 }
 
 // adjust enables no unit that is not enabled, because a cluster manager may be the one who starts the resource.

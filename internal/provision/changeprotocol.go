@@ -39,7 +39,9 @@ type changeRequest struct {
 	SkipDisk bool   // stepAdjust
 	Wipe     bool   // stepErase: the data go too.
 
-	WaivesRedundancy bool `json:",omitzero"` // stepAdjust
+	WaivesRedundancy bool   `json:",omitzero"` // stepAdjust
+	NewClient        string `json:",omitzero"` // stepAdjust: the node that joins a rescue without its disk
+	Leaves           bool   `json:",omitzero"` // stepRemove: the other nodes go on without this one.
 
 	Newcomer uint32 `json:",omitzero"` // stepAccept: its node-id
 
@@ -68,7 +70,6 @@ type inspection struct {
 	HasService  bool
 	ServiceMode servicefile.Mode // It is empty without a service that can be read.
 	HasBackup   bool             // It repeats a backup of the resource.
-	HasMessages bool             // "urbdadm notify" has set it up.
 	Sector      uint32           // The largest sector of the disks that are attached.
 	Room        uint64           // The bytes that the disk of the only volume has for it. It is 0 if no disk is attached.
 

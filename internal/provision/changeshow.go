@@ -81,7 +81,9 @@ func (c *change) stageText(s reshape.Stage) string {
 		if t.now != nil {
 			verb = "Set " + s.Node + " up anew"
 		}
-		if wanted != "" {
+		if s.AsClient {
+			disk = "no disk yet"
+		} else if wanted != "" {
 			disk = "the disk " + wanted
 		}
 		if t.wanted.Address.IsZero() {
@@ -120,10 +122,13 @@ func (c *change) details(s reshape.Stage) (lines []string) {
 	if s.Change >= reshape.ReplaceDisk && c.isGood(p) {
 		add("First a scrub reads all copies, and mends the other disks from the old one.")
 	}
-	if s.Rescues {
+	if s.Rescues && s.Change == reshape.Join && !s.AsClient && t.newDisks != nil && c.cluster.Witness != reshape.PresentWitness {
 		add("So few good disks are left that I/O may lose its quorum until %s has connected.", s.Node)
 	}
 	for _, d := range t.newDisks {
+		if s.AsClient {
+			break
+		}
 		lines = append(lines, d.destroyed...)
 		add("%s (%s) gets meta data with %d bitmap slots, and is overwritten with a copy of the volume.", d.Disk, prose.Size(d.data.Size), d.slots)
 		add("%s", c.spec.sumsStep(d.Disk, d.sums, d.shape()))

@@ -42,10 +42,11 @@ func Destroy(what Destruction, mode Mode, std Streams) error {
 	if err := c.checkUnused(nodes); err != nil { // The question may have waited for hours.
 		return unchanged(err)
 	}
-	if err := destroy(std.Out, nodes, what.Wipe); err != nil {
+	leaves := what.OnlyHere || c.leadIsFormerNode()
+	if err := destroy(std.Out, nodes, what.Wipe, leaves); err != nil {
 		return fmt.Errorf("%w\n%s is not removed completely yet. Remove the cause and repeat the same command here: it goes on where it stopped", err, c.resource)
 	}
-	if !what.OnlyHere && !c.leadIsFormerNode() {
+	if !leaves {
 		dismiss(link.Remove, c.lead.Definition.Witness, std.Out)
 	}
 	return nil
@@ -167,7 +168,7 @@ func (c *crew) showDestruction(w io.Writer, nodes []*participant, wipe bool) {
 
 // destroy takes all nodes down before it erases anything. The Primary is the first: it refuses if the volume has just been
 // opened, and otherwise leaves all disks with its last write.
-func destroy(out io.Writer, nodes []*participant, wipe bool) error {
+func destroy(out io.Writer, nodes []*participant, wipe, leaves bool) error {
 	fmt.Fprintln(out)
 	for _, primaries := range []bool{true, false} {
 		for _, p := range nodes {
@@ -188,9 +189,10 @@ func destroy(out io.Writer, nodes []*participant, wipe bool) error {
 			fmt.Fprintf(out, "Warning: %s: %s\n", p.name, note)
 		}
 		r.Left.showLeft(out, p.name)
-		if r, err = p.do(stepRemove, changeRequest{}); err != nil {
+		if r, err = p.do(stepRemove, changeRequest{Leaves: leaves}); err != nil {
 			return err
 		}
+		showNotes(out, r.Notes)
 		r.Left.showLeft(out, p.name)
 		fmt.Fprintf(out, "%s is done.\n", p.name)
 	}

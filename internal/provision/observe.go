@@ -93,7 +93,7 @@ func (c *change) observe() *reshape.Cluster {
 		quorum = forecast.Majority
 	}
 	cluster := &reshape.Cluster{Resource: c.resource, Quorum: quorum, Redundancy: c.lead.Definition.Redundancy,
-		HasQuorum: c.hasQuorum(viewpoint) || len(c.volumes) == 0, Grows: c.grows(), Witness: witnessVote(viewpoint)}
+		HasQuorum: c.hasQuorum(viewpoint) || len(c.volumes) == 0, Grows: c.grows(), Witness: witnessVote(viewpoint), HasOneText: c.byFile()}
 	for _, p := range c.all {
 		t := c.targets[p.name]
 		n := reshape.Node{Name: p.name, Member: t.now != nil, Reachable: p.session != nil, Configured: t.now != nil && p.own() != nil,

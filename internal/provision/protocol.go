@@ -66,6 +66,8 @@ type survey struct {
 	Running   bool         // The daemon answers.
 	Warnings  []string     // What "urbdadm doctor" would say against the machine.
 
+	HasMessages bool `json:",omitzero"` // "urbdadm notify" has set it up.
+
 	File     string // where the resource's configuration is or will be
 	Existing string // the text of File, if the resource is configured already
 	Main     string // the main configuration file

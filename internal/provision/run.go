@@ -93,6 +93,7 @@ func Run(spec *Spec, mode Mode, std Streams) error {
 	if err := p.carryOut(std); err != nil {
 		return fmt.Errorf("%w\n%s is not complete yet. Remove the cause and repeat the same command: it goes on where it stopped", err, spec.Resource)
 	}
+	p.spreadMessages(std)
 	return nil
 }
 

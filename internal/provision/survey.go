@@ -18,6 +18,7 @@ import (
 	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/config"
 	"github.com/urbd/urbd/internal/health/machine"
+	"github.com/urbd/urbd/internal/notify/notifyfile"
 	"github.com/urbd/urbd/internal/proc/systemd"
 	"github.com/urbd/urbd/internal/textfile"
 	"github.com/urbd/urbd/replication/disk"
@@ -51,7 +52,7 @@ func (a *agent) surveyNode() (s *survey, isUp bool, err error) {
 	if err := client.CheckLevel(); err != nil {
 		return nil, false, err
 	}
-	s = &survey{Addresses: ownAddresses(), Warnings: machineWarnings()}
+	s = &survey{Addresses: ownAddresses(), Warnings: machineWarnings(), HasMessages: a.only == nil && notifyfile.Exists()}
 	if s.Name, err = os.Hostname(); err != nil {
 		return nil, false, err
 	}

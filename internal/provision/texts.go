@@ -120,7 +120,9 @@ func (c *change) hostsOf(p *participant, layout reshape.Layout, changed []string
 			next = filed.Host // A node may know another one under an address of its own.
 		}
 		v := h.volume(c.lead.own().Volumes[0].Number)
-		next.Disk, next.MetaDisk = v.Disk, v.MetaDisk
+		if next.Disk, next.MetaDisk = v.Disk, v.MetaDisk; isChanged && m.Disk == "" { // A node may join as a client first.
+			next.Disk, next.MetaDisk = "", ""
+		}
 		hosts = append(hosts, next)
 	}
 	return hosts

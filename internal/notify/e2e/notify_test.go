@@ -25,6 +25,8 @@ const (
 	patience = 90 * time.Second
 	token    = "s3cr3t-t0ken"
 	address  = "127.0.0.1:8025"
+
+	hasNoMessages = "if systemctl is-enabled urbd-notify || systemctl is-active urbd-notify || ls -R /etc/urbd.d /var/lib/urbd /run/urbd | grep notify; then exit 1; fi"
 )
 
 // An inbox is one HTTP server, which listens on the loopback of each machine.
@@ -176,8 +178,15 @@ func TestMessages(t *testing.T) {
 	gamma.Boot()
 	box.await("node-problem gamma")
 
+	// A node that leaves its last resource loses the settings, and init brings them to it again.
+	all.AwaitWhole("demo")
+	alpha.Sh("urbdadm service demo remove")
+	says(t, alpha, "urbdadm apply demo alpha:/dev/sdb beta:/dev/sdb", 0, "gamma has no resource left, and sends no more messages")
+	gamma.Sh(hasNoMessages)
+	says(t, alpha, "urbdadm destroy demo --yes; urbdadm notify", 0, "alpha sends messages to the URL")
+	says(t, gamma, "urbdadm init demo gamma:/dev/sdb alpha:/dev/sdb beta:none --overwrite alpha", 0, "gamma has got the settings for messages to the URL")
+	says(t, gamma, "urbdadm notify", 0, "gamma sends messages to the URL")
+
 	alpha.Sh("urbdadm notify off")
-	all.Each(func(m *servicelab.Machine) {
-		m.Sh("if systemctl is-enabled urbd-notify || systemctl is-active urbd-notify || ls -R /etc/urbd.d /var/lib/urbd /run/urbd | grep notify; then exit 1; fi")
-	})
+	all.Each(func(m *servicelab.Machine) { m.Sh(hasNoMessages) })
 }

@@ -42,6 +42,10 @@ var features = []feature{
 		l.sh(l.alpha, "urbdadm apply NAME --yes --witness far --token "+l.token)
 		l.await(l.alpha, "urbdadm may-stop")
 	}, after: func(l *life) { l.await(l.beta, "urbdadm may-stop") }},
+	{name: "messages", on: func(l *life) { l.sh(l.alpha, "urbdadm notify --program /etc/bin/page") }, after: func(l *life) {
+		l.says(l.alpha, "urbdadm notify test", "alpha has sent a test", "beta has sent a test")
+		l.sh(l.beta, "grep -q 'urbd on beta: test' /srv/pages; rm /srv/pages")
+	}},
 	{name: "scrub", on: func(l *life) {
 		l.rot(l.beta, 8192)
 		l.sh(l.alpha, "urbdadm scrub NAME --repair --keep alpha --yes || true")
@@ -247,6 +251,8 @@ func TestEveryFeatureThroughAWholeLife(t *testing.T) {
 	all := servicelab.Install(t, machines, "../../..")[:3]
 	all.Each(func(m *servicelab.Machine) {
 		m.PutUnit("app.service", "[Service]\nExecStart=/bin/sleep infinity\n")
+		m.Put("/etc/bin/page", "#!/bin/sh\ncat >>/srv/pages\n")
+		m.Run("chmod", "+x", "/etc/bin/page")
 		m.Boot()
 	})
 	l := &life{t: t, name: "demo", alpha: all[0], beta: all[1], delta: all[2], far: machines.Node("far"), servers: all[:2]}
@@ -285,11 +291,15 @@ func TestEveryFeatureThroughAWholeLife(t *testing.T) {
 	l.sh(l.alpha, "urbdadm apply NAME --yes alpha:/dev/sdb delta:/dev/sdb --witness far --token "+l.token)
 	l.servers = servicelab.Machines{l.alpha, l.delta}
 	l.delta.AwaitPhase(l.name, servicefile.Standby)
+	l.says(l.delta, "urbdadm notify test", "delta has sent a test")
 	l.expectOnlyRows()
 	l.beta.Boot()
-	l.says(l.beta, "urbdadm destroy NAME --wipe --yes", "beta is no longer a node")
+	l.says(l.beta, "urbdadm destroy NAME --wipe --yes", "beta is no longer a node", "sends no more messages")
 	l.says(l.alpha, "urbdadm service NAME remove --yes; urbdadm destroy NAME --wipe --yes",
 		"Overwrite and remove the saved blocks in /mnt/live.img", "Keep the backups in "+backups)
+	for _, m := range l.servers { // They have left no cluster, so a new resource would have its messages.
+		l.says(m, "urbdadm notify off", "So far it has sent messages")
+	}
 
 	l.says(l.alpha, "urbdadm backup --list "+backups, "edited")
 	for _, m := range all {

@@ -45,11 +45,9 @@ func TestApply_FromTheLastDisk(t *testing.T) {
 			w.refuses(alpha, "apply demo --yes "+c.after, "no quorum", "urbdadm primary --force demo")
 			alpha.Run("urbdadm", "primary", "--force", "demo")
 
-			w.load.Span = 8 * mib
-			w.load.Start(alpha, 1, 1)
-			expectText(t, w.apply(alpha, c.after), "I/O may lose its quorum")
-			w.load.Await(t)
-			w.load.End(t)
+			w.startLoad(1)
+			expectText(t, w.apply(alpha, c.after), "no disk yet")
+			w.endLoad()
 			w.awaitRecord()
 			w.expectNodes(c.after)
 			expectText(t, alpha.Run("urbdsetup", "show", "demo"), "quorum-minimum-redundancy")

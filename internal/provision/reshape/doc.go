@@ -10,6 +10,7 @@
 //
 //  1. No step takes the last good copy, or a quorum that the cluster has. The exception is a rescue: a cluster without a
 //     record that has one good copy, or is below its quorum, takes all that adds to it. Without that it could never be whole again.
+//     A new disk joins the last copy in two stages, at first as a client, so that the last copy keeps a quorum that it has.
 //  2. No good copy is taken away while one that is to be added is missing.
 //  3. A plan keeps no state. Each of its prefixes leaves a cluster from which a new plan does the rest.
 //

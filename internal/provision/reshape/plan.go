@@ -166,7 +166,10 @@ func (c *Cluster) next() (after *Cluster, stage Stage, refusal error) {
 // changeNode makes the stage for a node of c, and leaves c as that stage does.
 func (c *Cluster) changeNode(n *Node) (Stage, error) {
 	stage := Stage{Change: n.change(), Node: n.Name, Rescues: n.adds() && c.isRescued()}
-	if err := c.passThrough(n, stage); err != nil {
+	if c.joinsAsClient(n) { // A later stage gives it the disk.
+		stage.AsClient = true
+		n.Member, n.Configured, n.Present, n.Disk, n.Slots, n.SlotHolders = true, true, true, "", 0, nil
+	} else if err := c.passThrough(n, stage); err != nil {
 		return stage, err
 	}
 	if err := c.takeSlots(); err != nil {

@@ -164,7 +164,9 @@ func (w *world) do(s Step, layout Layout) error {
 	}
 	switch s.Action {
 	case Prepare:
-		m.hasMeta[w.wish[s.Node]] = true
+		if i := slices.IndexFunc(layout, func(m Member) bool { return m.Name == s.Node }); layout[i].Disk != "" {
+			m.hasMeta[layout[i].Disk] = true
+		}
 	case Configure:
 		m.file = map[string]string{}
 		for _, member := range layout {
@@ -315,11 +317,11 @@ func TestPlan_Cases(t *testing.T) {
 		{replaceB, func(c *Cluster) { c.Nodes[0].Slots, c.Nodes[0].SlotHolders = 1, []string{"b"}; lose(&c.Nodes[1]) }, "[b] d"},
 		{"a:x>x b:x>y c:->-", func(c *Cluster) { c.Redundancy = 2 }, "I/O would stop"},
 		{"a:x>x b:x>y c:->x", func(c *Cluster) { c.Redundancy = 2 }, "[] c b"},
-		{"a:x>x b:x> c:x> d:>x e:>x", forced, "[b c] d e"},
+		{"a:x>x b:x> c:x> d:>x e:>x", forced, "[b c] d e d e"},
 		{"a:x>x b:x>x c:x>x", func(c *Cluster) {
 			forced(c)
 			c.HasQuorum, c.Nodes[1].Reachable, c.Nodes[2].Reachable = false, true, true
-		}, "[] b c"},
+		}, "[] b c b c"},
 		{"a:x>x b:x> c:x> d:>x", func(c *Cluster) { forced(c); c.HasQuorum = false }, "no quorum without b and c"},
 		{"a:x> b:x>x c:->x", func(*Cluster) {}, "it is Primary"},
 	} {

@@ -18,12 +18,13 @@ const (
 
 // A Stage leads from one whole cluster to the next.
 type Stage struct {
-	Change  Change
-	Node    string   // It is empty for Settle.
-	Dropped []string // Settle removes these nodes.
-	Rescues bool     // The stage adds to a cluster that is in need, so I/O may wait until the new node has connected.
-	Layout  Layout   // The configuration that Configure writes.
-	Steps   []Step
+	Change   Change
+	Node     string   // It is empty for Settle.
+	Dropped  []string // Settle removes these nodes.
+	Rescues  bool     // The stage adds to a cluster that is in need.
+	AsClient bool     // The node joins without its disk.
+	Layout   Layout   // The configuration that Configure writes.
+	Steps    []Step
 }
 
 // Action is the kind of a step.
