@@ -20,6 +20,11 @@ var jobs = []job{
 			endlessTest + "-run ^TestStorm$ ./scripts/test/native/storm"},
 	},
 	{
+		name: "advice-storm", about: "health, may-stop and the messages are held to their word, on machines with a service and a backup; ONLY is witness or tie-breaker",
+		variables: []variable{{"SECONDS", "1200"}, {"SEED", ""}, {"ONLY", ""}},
+		commands:  []string{storm + "URBD_STORM_ONLY=$ONLY " + endlessTest + "-run ^TestAdviceStorm$ ./scripts/test/native/advicestorm"},
+	},
+	{
 		name: "apply-storm", about: `real clusters under load are changed by "urbdadm apply", which is interrupted`,
 		variables: []variable{{"SECONDS", "600"}, {"SEED", ""}},
 		commands:  []string{storm + endlessTest + "-run ^TestApplyStorm$ ./internal/provision/e2e"},
