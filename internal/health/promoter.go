@@ -95,6 +95,9 @@ func (j *judge) promoter() {
 func (j *judge) serviceStatus(s *Service, journal Command) {
 	const notServed = "Clients are not served."
 	status, peers := s.Status, primaryPeers(j.r)
+	if j.r.Info.Role != genl.RolePrimary && j.allVolumes(func(v *volume) bool { return len(v.names(peer.followsPrimary)) > 0 }) {
+		peers = append(peers, "a node that this one does not reach") // It counts only if no Primary is connected.
+	}
 	failure := ""
 	if status.Failures > 0 {
 		failure = " " + sentence(fmt.Sprintf("Its last failure on this node: %s", status.Failure))

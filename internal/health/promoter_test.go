@@ -42,6 +42,7 @@ func TestServiceIsJudged(t *testing.T) {
 	} {
 		s, v := newScene(3), &Service{Mode: servicefile.Run, Status: &servicefile.Status{Phase: servicefile.Standby}}
 		s.disk.Stats.Promise = promiseOfRecord
+		s.onBeta.Stats.UUIDFlags, s.onGamma.Stats.UUIDFlags = genl.UUIDFlagStable, genl.UUIDFlagStable
 		for _, change := range c.changes {
 			change(s, v)
 		}
@@ -50,6 +51,16 @@ func TestServiceIsJudged(t *testing.T) {
 		if report.Level != c.level || c.level != OK && (!isFound || len(report.Findings) != 1) {
 			t.Errorf("%s: %v, %+v", name, report.Level, report.Findings)
 		}
+	}
+}
+
+// Only the link to the Primary is lost, and the service goes on there.
+func TestServiceBeyondALostLink(t *testing.T) {
+	s, v := newScene(3), &Service{Mode: servicefile.Run, Status: &servicefile.Status{Phase: servicefile.Standby}}
+	s.loseGamma()
+	s.gamma.Facts.LastRole, s.onBeta.Stats.UUIDFlags = genl.RolePrimary, 0
+	if report := Judge(s.Resource, Context{Node: "alpha", Service: v}); report.Level != Warning || len(report.Findings) != 1 {
+		t.Errorf("%v, %+v", report.Level, report.Findings)
 	}
 }
 
