@@ -26,6 +26,9 @@ var (
 	ofOwnNode = map[health.Kind]string{health.NotUp: "absent", health.NoDisk: "no-disk", health.OldData: "old-data"}
 	ofPeer    = map[health.Kind]string{health.NotConnected: "absent", health.NoPrimary: "absent", health.PeerNoDisk: "no-disk", health.PeerOldData: "old-data"}
 
+	// toldByPeer are the kinds that this node knows only for as long as the peer is connected.
+	toldByPeer = []health.Kind{health.VotesUnwritable, health.PeerNoDisk, health.PeerOldData}
+
 	// ofLink are the kinds that both ends of a connection report.
 	ofLink = []health.Kind{health.SplitBrain, health.PathDown, health.Resync, health.ResyncPaused, health.ResyncStalled, health.BlocksDiffer,
 		health.VerifyCutShort, health.BadNetwork, health.UnstableLink, health.SecretUntried, health.WeakSecret}
@@ -42,11 +45,14 @@ func lookOf(report *health.NodeReport) news.Look {
 		sights = append(sights, news.Sight{Topic: nodeProblem + " " + report.Node, Level: level,
 			Story: news.Story{Kind: nodeProblem, About: report.Node, Reason: strings.Join(report.Problems, " ")}})
 	}
-	isUp, explained := map[string]bool{}, map[[2]string]bool{}
+	isUp, explained, isAbsent := map[string]bool{}, map[[2]string]bool{}, map[[2]string]bool{}
 	for _, r := range report.Resources {
 		isUp[r.Name] = r.Role != ""
 		for _, f := range r.Findings {
 			sights = append(sights, sightsOf(report.Node, r.Name, &f)...)
+			for _, peer := range f.AllPeers() {
+				isAbsent[[2]string{r.Name, peer}] = isAbsent[[2]string{r.Name, peer}] || ofPeer[f.Kind] == "absent"
+			}
 			for _, kind := range f.Consequences {
 				explained[[2]string{r.Name, string(kind)}] = true
 			}
@@ -54,7 +60,8 @@ func lookOf(report *health.NodeReport) news.Look {
 	}
 	return news.Look{Sights: sights, Hides: func(s news.Story) bool {
 		if up, isListed := isUp[s.Resource]; isListed {
-			return !up || explained[[2]string{s.Resource, s.Kind}]
+			isUntold := slices.Contains(toldByPeer, health.Kind(s.Kind)) && isAbsent[[2]string{s.Resource, s.About}]
+			return !up || isUntold || explained[[2]string{s.Resource, s.Kind}]
 		}
 		return s.Resource != "" && len(report.Problems) > 0 // Without a problem, the resource has been removed.
 	}}

@@ -52,6 +52,17 @@ func TestWhatIsNotSeenHasNotAlwaysEnded(t *testing.T) {
 	}
 }
 
+func TestThePeerThatLeavesIsNotMended(t *testing.T) {
+	look := lookOf(&health.NodeReport{Resources: []health.Report{{Name: "r0", Role: "Primary", Findings: []health.Finding{{Kind: health.NotConnected, Peer: "beta"}}}}})
+	for about, want := range map[string]bool{"beta": true, "gamma": false} {
+		for _, kind := range []health.Kind{health.VotesUnwritable, health.PeerNoDisk} {
+			if look.Hides(news.Story{Resource: "r0", Kind: string(kind), About: about}) != want {
+				t.Errorf("%s of %s: want hidden to be %v", kind, about, want)
+			}
+		}
+	}
+}
+
 func TestARestartIsNoMove(t *testing.T) {
 	h := servicefile.History{}.Follow(servicefile.Stay{Node: "alpha", Began: 1}).Follow(servicefile.Stay{Node: "alpha", Began: 2, Why: "its unit has failed"})
 	if got := lastMove("r0", h); got != nil {
