@@ -43,7 +43,7 @@ func TestHealthOfAllNodes(t *testing.T) {
 	}
 	expectText(t, finds(), "demo/0 alpha Primary UpToDate 31.9 MiB 2 of 2", "demo/0 beta Secondary UpToDate", "demo/0 gamma Secondary none")
 
-	const secret = "not-the-same"
+	const secret = "not-the-same-Zq7vK2xW9mRt4bLc8YhN"
 	beta.Run("urbdadm", "net-options", "--shared-secret="+secret, "demo:alpha")
 	text := finds("settings-differ", "config-differs")
 	expectText(t, text, "The nodes differ in shared-secret between alpha and beta.")
