@@ -94,6 +94,8 @@ func (c *Cluster) settle() (Stage, error) {
 	if err := c.clone().bringBack(); err != nil && !stage.Rescues { // A node may be back before the dropped ones are forgotten.
 		return stage, err
 	}
+	// A Primary that has outlasted one loss after the other has its quorum from the record, and needs no absent node.
+	needsNoAbsent := c.HasRecord && c.HasQuorum && !c.keepsQuorum(nil)
 	for i := range c.Nodes {
 		if n := &c.Nodes[i]; n.isDropped() {
 			if n.Reachable {
@@ -102,7 +104,7 @@ func (c *Cluster) settle() (Stage, error) {
 			c.remove(n)
 		}
 	}
-	if len(stage.Dropped) > 0 && !c.keepsQuorum(nil) && !stage.Rescues {
+	if len(stage.Dropped) > 0 && !c.keepsQuorum(nil) && !stage.Rescues && !needsNoAbsent {
 		return stage, c.costsQuorum("the removal of " + strings.Join(stage.Dropped, " and "))
 	}
 	if err := c.bringBack(); err != nil && !stage.Rescues {

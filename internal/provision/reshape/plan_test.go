@@ -323,6 +323,7 @@ func TestPlan_Cases(t *testing.T) {
 			c.HasQuorum, c.Nodes[1].Reachable, c.Nodes[2].Reachable = false, true, true
 		}, "[] b c b c"},
 		{"a:x>x b:x> c:x> d:>x", func(c *Cluster) { forced(c); c.HasQuorum = false }, "no quorum without b and c"},
+		{"a:x>x b:x>x c:-> d:>-", func(c *Cluster) { lose(&c.Nodes[1]); lose(&c.Nodes[2]); c.Nodes[1].Reachable = true }, "[c] b d"},
 		{"a:x> b:x>x c:->x", func(*Cluster) {}, "it is Primary"},
 	} {
 		cluster := clusterOf(c.nodes)
