@@ -55,3 +55,16 @@ func TestVotesCountOnlyIfTheyCouldBeUsed(t *testing.T) {
 		})
 	}
 }
+
+// The Primary may have a folder that fails, of which this node would not hear.
+func TestMayStopDoesNotVouchForAHiddenPrimary(t *testing.T) {
+	s := newScene(3)
+	s.loseGamma()
+	s.gamma.Facts.LastRole, s.disk.Info.DiskState, s.disk.Info.HasQuorum = genl.RolePrimary, genl.Outdated, false
+	for flags, want := range map[uint64]int{0: 1, genl.UUIDFlagStable: 0} {
+		s.onBeta.Stats.UUIDFlags = flags
+		if harms := MayStop(s.Resource); len(harms) != want {
+			t.Errorf("with the flags %d of the peer in between: %v", flags, harms)
+		}
+	}
+}

@@ -36,11 +36,23 @@ func leaving(r *control.Resource, inOrder bool) (all []Harm) {
 		v := volumeOf(r, &r.Devices[i])
 		harms := append(v.takesOnlyCopy(""), v.takesQuorum(r, inOrder)...)
 		if len(harms) == 0 && !inOrder {
-			harms = v.strandsVotes(r)
+			harms = append(v.strandsVotes(r), v.hidesPrimary(r)...)
 		}
 		all = append(all, harms...)
 	}
 	return all
+}
+
+// hidesPrimary is the harm that cannot be ruled out while the Primary is known only through other nodes. When this node leaves
+// them, the Primary may have to change the record, and only the nodes that it reaches know whether it could store that.
+func (v *volume) hidesPrimary(r *control.Resource) []Harm {
+	hidden := v.names(func(p peer) bool { return !p.connected() && p.conn.Facts.LastRole == genl.RolePrimary })
+	isSeen := r.Info.Role == genl.RolePrimary || slices.ContainsFunc(v.peers, peer.primary)
+	if isSeen || len(hidden) == 0 || !HasPromise(v.Device) || !slices.ContainsFunc(v.peers, peer.followsPrimary) {
+		return nil
+	}
+	return []Harm{{Resource: r.Name, Reason: fmt.Sprintf("This node does not reach the Primary of %s, and cannot tell whether that would go on without it.", v.target()),
+		Until: fmt.Sprintf("That lasts until %s connected again.", are(hidden))}}
 }
 
 // HarmOfLosingDisk lists what "detach" or "invalidate" of a volume would cost.
