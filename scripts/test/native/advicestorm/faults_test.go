@@ -101,10 +101,10 @@ func (s *site) cutLink(from, to *machine) *trouble {
 	return t
 }
 
-// switchOff has stop end a machine.
+// switchOff has stop end a machine. A round of the backup that meets the fail-over fails on the node that is left.
 func (s *site) switchOff(m *machine, what string, stop func(*machine)) *trouble {
 	t := s.begin(&trouble{sort: powerCut, what: what, machines: []*machine{m}, topics: []string{"absent " + s.peerName(m)},
-		kinds: slices.Concat(ofAbsence, ofBoot), ofAnyNode: []string{"site-dark", "no-fail-over"}, repair: m.Boot})
+		kinds: slices.Concat(ofAbsence, ofBoot), ofAnyNode: []string{"site-dark", "no-fail-over", "backup-fails"}, repair: m.Boot})
 	stop(m)
 	return t
 }
