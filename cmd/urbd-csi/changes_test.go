@@ -22,6 +22,7 @@ type siteWitness struct {
 }
 
 func (s *site) startWitness(port int) siteWitness {
+	check(s.t, s.lab.TryRoot("ip", "link", "set", "lo", "up")) // The controller dials the witness at an address of its own.
 	w := siteWitness{s.t, filepath.Join(s.dir, fmt.Sprint("witness", port)), fmt.Sprint("10.77.0.200:", port)}
 	s.lab.StartRoot(fmt.Sprint("witness", port), "urbd", "witness", "--state", w.state, "--listen", w.address).AwaitLog("token:")
 	return w
