@@ -16,8 +16,10 @@ type ResourceFacts struct {
 	Unresponsive bool `nla:"2,unresponsive"`
 	// Recovering says why I/O has not gone on since the daemon was restarted; it is empty if I/O has.
 	Recovering string `nla:"3,recovering,max=512"`
-	// KnownPeers has a bit for the node-id of each peer whose key is remembered.
+	// KnownPeers has a bit for the node-id of each peer whose key is remembered or lost.
 	KnownPeers uint32 `nla:"35,known_peers"`
+	// KeysUnstored says why the key of this node, or those of its peers, are only in memory.
+	KeysUnstored string `nla:"36,keys_unstored,max=512"`
 
 	// VoteFolder is where the node keeps its votes. It is empty if the daemon has not looked at that folder.
 	// VotesUnwritable and VotesVolatile say why no new vote can be stored there, and why none outlasts a reboot.
@@ -181,6 +183,8 @@ type ConnectionFacts struct {
 	// TakesAnybody says that the peer has to prove neither a secret, nor a certificate, nor a key that is remembered.
 	TakesAnybody bool `nla:"35,takes_anybody"`
 	IsKernel     bool `nla:"36,is_kernel"` // The peer is connected, and runs kernel DRBD.
+	// IsAccepted says that accept-peer has given up the peer's key, and that no other has been remembered since.
+	IsAccepted bool `nla:"37,is_accepted"`
 
 	// Cause is what Reason says, for programs.
 	Cause state.Cause `nla:"40,cause"`

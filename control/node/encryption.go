@@ -62,10 +62,11 @@ func (r *resource) addSecretFacts(out *control.Resource, s *replication.Status) 
 			continue
 		}
 		f, secret := &c.Facts, c.Net.SharedSecret
-		isRemembered := (c.Net.TLS || c.Net.TLSIsUnset()) && r.knownPeers.Known(c.PeerNodeID, c.Net.Name) != nil
+		isRemembered := r.remembers(c.PeerNodeID, &c.Net)
 		f.SecretIsUnchecked = hasUncheckedSecret(&c.Net) && r.knownPeers.ExcusesSecret() && !isRemembered
 		f.SecretIsPublic, f.SecretIsGuessable = option.IsExampleSecret(secret), secret != "" && isGuessable(secret)
 		f.TakesAnybody = secret == "" && !c.Net.TLS && !isRemembered
+		f.IsAccepted = r.knownPeers.IsAccepted(c.PeerNodeID)
 		f.IsKernel = slices.ContainsFunc(s.Conns, func(k replication.ConnStatus) bool {
 			return uint32(k.Peer) == c.PeerNodeID && k.State == state.Connected && k.Release < release.Level05
 		})

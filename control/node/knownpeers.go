@@ -1,10 +1,13 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"crypto/ed25519"
 	"errors"
+	"slices"
 	"sync"
+	"time"
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/internal/health/logbook"
@@ -13,7 +16,9 @@ import (
 	"github.com/urbd/urbd/internal/ondisk/knownpeers"
 	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/internal/stored"
+	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/transport/tcp"
 )
 
 // This file has a resource remember the keys of its peers, and forget them. Package knownpeers has the rules.
@@ -40,7 +45,7 @@ func (r *resource) openKnownPeers() {
 	hasRunBefore := r.n.knownDisks != nil && len(r.n.knownDisks.Minors(r.name())) > 0
 	var err error
 	if r.knownPeers, err = knownpeers.Open(r.home, hasRunBefore); err != nil {
-		r.log.Warn().EmbedObject(markOfDamage(err)).Err(err).Msg("the keys of the peers are not known, so the next machines that connect are taken for them")
+		r.log.Warn().EmbedObject(markOfDamage(err)).Err(err).Msg("the keys of the peers are not known, so each peer is refused until 'urbdadm accept-peer' is run for it")
 	}
 }
 
@@ -57,6 +62,33 @@ func (r *resource) storeKnownPeersSoon() {
 	r.spawn(func() { _ = r.storeKnownPeers() }) // The error is logged, and the next connection tries again.
 }
 
+// writeBackKeys restores the files of the keys from memory. It returns why that has failed, by the name of the resource.
+func (n *Node) writeBackKeys() map[string]error {
+	failed, ofOwnKey := map[string]error{}, n.ownKey.WriteBack()
+	for _, r := range n.resourceList() {
+		err := ofOwnKey
+		if r.knownPeers.NodeIDs() != 0 && r.life.Err() == nil {
+			err = cmp.Or(r.knownPeers.Store(), err)
+		}
+		if err != nil {
+			failed[r.name()] = err
+		}
+	}
+	return failed
+}
+
+// keepKeysStored writes lost files back until ctx ends, since a power cut comes without a warning.
+func (n *Node) keepKeysStored(ctx context.Context) {
+	for {
+		select {
+		case <-time.After(10 * time.Second):
+			n.writeBackKeys() // health tries again, and shows what fails.
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
 // peerMemory implements tcp.Memory.
 type peerMemory struct {
 	r      *resource
@@ -65,7 +97,12 @@ type peerMemory struct {
 }
 
 // Known implements tcp.Memory.
-func (m peerMemory) Known() ed25519.PublicKey { return m.r.knownPeers.Known(m.nodeID, m.host) }
+func (m peerMemory) Known() ed25519.PublicKey {
+	if m.r.knownPeers.IsLost(m.nodeID) {
+		return tcp.LostKey
+	}
+	return m.r.knownPeers.Known(m.nodeID, m.host)
+}
 
 // Remember implements tcp.Memory.
 func (m peerMemory) Remember(key ed25519.PublicKey) bool {
@@ -73,18 +110,45 @@ func (m peerMemory) Remember(key ed25519.PublicKey) bool {
 	return m.r.knownPeers.Remember(m.nodeID, m.host, key)
 }
 
-// ForgetKey has a resource take the next machine that connects for a peer.
+// ForgetKey has a resource take the next machine that connects for a peer. A peer that is connected with its key keeps
+// that key, because it would not show it again before the next connection.
 func (n *Node) ForgetKey(ctx context.Context, p control.Peer) control.Result {
-	return n.change(ctx, p.Resource, func(r *resource) control.Result { return r.forgetKeys(1 << p.NodeID) })
+	return n.change(ctx, p.Resource, func(r *resource) control.Result {
+		if r.isConnectedWithKey(p.NodeID) {
+			res := control.OK()
+			res.Info = []string{r.peerName(p.NodeID) + " is connected with the key that this node remembers, so that key is kept."}
+			return res
+		}
+		return r.dropKeys(1<<p.NodeID, r.knownPeers.Accept)
+	})
+}
+
+func (r *resource) isConnectedWithKey(nodeID uint32) bool {
+	isConnected := slices.ContainsFunc(r.status().Conns, func(c replication.ConnStatus) bool {
+		return uint32(c.Peer) == nodeID && c.State == state.Connected
+	})
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	d := r.dialings[nodeID%maxNodes]
+	return isConnected && d.succeeded() && r.remembers(nodeID, &d.plan.net)
+}
+
+// remembers reports whether a connection with these options demands a key of the peer.
+func (r *resource) remembers(nodeID uint32, net *control.NetConf) bool {
+	return (net.TLS || net.TLSIsUnset()) && peerMemory{r, nodeID, net.Name}.Known() != nil
 }
 
 // forgetKeys takes a bit for each node-id. It succeeds also if the folder cannot be written, because the peer can connect.
 func (r *resource) forgetKeys(nodeIDs uint32) control.Result {
+	return r.dropKeys(nodeIDs, r.knownPeers.Forget)
+}
+
+func (r *resource) dropKeys(nodeIDs uint32, drop func(nodeIDs uint32)) control.Result {
 	res := control.OK()
 	if r.knownPeers.NodeIDs()&nodeIDs == 0 {
 		return res
 	}
-	r.knownPeers.Forget(nodeIDs)
+	drop(nodeIDs)
 	r.log.Info().Uint32("node_id_bits", nodeIDs).Msg("keys of peers are forgotten: the next machine that connects as such a peer is accepted")
 	if err := r.storeKnownPeers(); err != nil {
 		res.Info = []string{"This holds only until the daemon ends: " + err.Error() + ". Make " + r.n.cfg.VarLib + " writable, with room to spare."}

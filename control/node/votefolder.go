@@ -34,6 +34,8 @@ type folderLook struct {
 
 	unwritable, volatile string
 	gone                 map[string]bool // The resources whose stored votes are no longer there.
+
+	keysUnstored map[string]error // See writeBackKeys.
 }
 
 // lookAtVotes begins a look at the folder, or returns the one that is under way.
@@ -52,6 +54,7 @@ func (n *Node) lookAtVotes() *folderLook {
 		for _, r := range n.resourceList() {
 			look.gone[r.name()] = r.hasLostVoteFiles()
 		}
+		look.keysUnstored = n.writeBackKeys()
 		looks.mu.Lock()
 		looks.running = nil
 		looks.mu.Unlock()
@@ -65,6 +68,7 @@ func (n *Node) watchVoteFolder() (end func()) {
 	ctx, end := context.WithCancel(context.Background())
 	if n.keepsVotes() {
 		look := func() string { return machine.WhyUnwritable(votes.Dir(n.cfg.VarLib, "")) }
+		go n.keepKeysStored(ctx)
 		go machine.WatchFolder(ctx, folderPatience, look, func(why string) {
 			n.votesUnwritable.Store(why != "")
 			for _, r := range n.resourceList() {
@@ -105,6 +109,9 @@ func (n *Node) addVoteFacts(look *folderLook, all []control.Resource) {
 		select {
 		case <-look.done:
 			f.VotesUnwritable, f.VotesVolatile, f.VotesGone = fitNetlink(look.unwritable), fitNetlink(look.volatile), look.gone[all[i].Name]
+			if err := look.keysUnstored[all[i].Name]; err != nil {
+				f.KeysUnstored = fitNetlink(err.Error())
+			}
 		default:
 			f.VotesUnwritable = "its file system does not answer"
 		}

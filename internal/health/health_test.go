@@ -150,6 +150,8 @@ func TestJudge(t *testing.T) {
 		}, Warning, "not-connected", []string{"Make shared-secret"}},
 		{"a stranger", 2, func(s scene) { lose(s.beta, genl.Connecting, state.CauseStranger) }, Warning, "not-connected", []string{"urbdadm accept-peer r0:beta"}},
 		{"a kernel without a secret", 2, func(s scene) { s.beta.Facts.TakesAnybody, s.beta.Facts.IsKernel = true, true }, Warning, "weak-secret", []string{"is not set", "cram-hmac-alg"}},
+		{"an open door", 2, func(s scene) { s.beta.Facts.TakesAnybody, s.beta.Facts.IsAccepted = true, true }, Warning, "weak-secret", []string{"since accept-peer"}},
+		{"keys only in memory", 2, func(s scene) { s.Facts.KeysUnstored = "disk full" }, Warning, "damaged-file", []string{"disk full", "Before the next reboot"}},
 		{"a short secret", 2, func(s scene) { s.beta.Facts.SecretIsGuessable = true }, Warning, "weak-secret", []string{"easy to guess"}},
 		{"an error was logged", 2, func(s scene) { s.Facts.Logged = `{"text":"journal: no space","count":2,"counts":true}` }, Warning, "logged-error", []string{"no space", "2 times"}},
 		{"a split brain stays the reason", 2, func(s scene) {

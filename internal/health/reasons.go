@@ -57,7 +57,7 @@ var remedies = map[state.Cause]remedy{
 	state.CausePeerInClear:         {"PEER needs urbd 0.5 or later, and no 'tls no'. If it is to stay as it is, write 'require-encryption no' on this node.", adjustBoth},
 	state.CauseTLSHandshake:        {"Both nodes need 'tls yes', and in tlshd.conf a certificate with their host name that the other trusts.", []string{"HERE urbdadm doctor RESOURCE", "PEER urbdadm doctor RESOURCE"}},
 	state.CauseAuthentication:      {"Make shared-secret and cram-hmac-alg the same on both nodes.", adjustBoth},
-	state.CauseStranger:            {"Another machine may have the address of PEER. Go on only if you have replaced PEER, emptied its /var/lib/urbd, or given it kernel DRBD, urbd 0.5 or 'tls no'.", []string{"HERE urbdadm accept-peer RESOURCE:PEER"}},
+	state.CauseStranger:            {"Another machine may have the address of PEER. Go on only if you have made sure that it is PEER: this node's file of keys is damaged, or you have replaced PEER, emptied its /var/lib/urbd, or given it kernel DRBD, urbd 0.5 or 'tls no'.", []string{"HERE urbdadm accept-peer RESOURCE:PEER"}},
 	state.CauseUnknownToPeer:       {"If this machine has been retired, leave it so. If it is new or has lost /var/lib/urbd, PEER has to accept it.", askPeer},
 	state.CauseWitnessRefuses:      {"Read the log of the witness. If it has lost its folder or the token, get a new token there with 'urbd witness token SITE', and run here: urbdadm apply RESOURCE --witness HOST:PORT --token TOKEN", nil},
 	state.CauseWitnessSilent:       {"Check that the witness runs, and that 'urbd witness list' there names the address and port of this node. 'urbd witness call SITE HOST:PORT ...' sets them.", nil},

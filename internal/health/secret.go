@@ -9,7 +9,7 @@ import (
 // This file judges who can read a connection, and who can take the place of a peer.
 
 func (j *judge) secrets() {
-	var public, unchecked, guessable, kernels, unknown, inClear []string
+	var public, unchecked, guessable, kernels, accepted, unknown, inClear []string
 	for i := range j.r.Connections {
 		c := &j.r.Connections[i]
 		switch f := &c.Facts; {
@@ -21,6 +21,8 @@ func (j *judge) secrets() {
 			guessable = append(guessable, c.Net.Name)
 		case f.TakesAnybody && f.IsKernel:
 			kernels = append(kernels, c.Net.Name)
+		case f.TakesAnybody && f.IsAccepted:
+			accepted = append(accepted, c.Net.Name)
 		case f.TakesAnybody && c.Info.State == genl.Connected:
 			unknown = append(unknown, c.Net.Name)
 		}
@@ -35,6 +37,9 @@ func (j *judge) secrets() {
 	j.weakSecret(Warning, guessable, "is easy to guess, and whoever reaches the port can test guesses on a machine of their own", newSecret)
 	j.weakSecret(Warning, kernels, "is not set, and kernel DRBD has no key by which it could be recognised",
 		newSecret+" Add 'cram-hmac-alg sha256;' there too.")
+	j.weakSecret(Warning, accepted, "is not set, and since accept-peer no key is remembered, so any machine with that address is accepted",
+		"This ends when the peer connects and shows a key. If it does not do that soon, set a secret. "+newSecret)
+	j.unstoredKeys()
 	if len(unknown) > 0 {
 		j.note("Any machine with the address of %s is accepted, because no shared-secret is set and no key is remembered. "+
 			"A peer shows a key from urbd 0.6 on, if it encrypts and its /var/lib/urbd outlasts a reboot.", prose.List(unknown, "or"))
@@ -42,6 +47,18 @@ func (j *judge) secrets() {
 	if len(inClear) > 0 {
 		j.note("The data cross the network to %s in clear text. Encryption needs urbd 0.5 or later on both nodes, and no 'tls no' on either.", prose.List(inClear, "and"))
 	}
+}
+
+func (j *judge) unstoredKeys() {
+	facts := &j.r.Facts
+	folderHasFinding := j.needsVotes() && (facts.VotesUnwritable != "" || facts.VotesVolatile != "")
+	if facts.KeysUnstored == "" || folderHasFinding {
+		return
+	}
+	j.add(Finding{Kind: DamagedFile, Level: Warning, Reason: sentence("The keys by which the nodes recognise each other are not stored: " + facts.KeysUnstored),
+		Doing: "The daemon has the keys in memory, and keeps trying to write them back.",
+		Risk:  "After a reboot the peers may refuse this node, or this node may take another machine for a peer.",
+		Next:  "Before the next reboot, make " + facts.VoteFolder + " a writable folder on a local disk, with room to spare.", Commands: []Command{}})
 }
 
 func isInClearUnasked(c *control.Connection) bool {

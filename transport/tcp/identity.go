@@ -1,6 +1,7 @@
 package tcp
 
 import (
+	"bytes"
 	"crypto/ed25519"
 	"crypto/sha256"
 	"net/netip"
@@ -15,13 +16,17 @@ import (
 
 // Memory is what a node knows of one peer from earlier connections. Its methods do not wait, and any goroutine may call them.
 type Memory interface {
-	// Known returns the key that the peer has to prove, or nil.
+	// Known returns the key that the peer has to prove, or nil, or LostKey.
 	Known() ed25519.PublicKey
 	// Remember takes the key of a peer that has got through the handshake. It returns false if another key is known by now.
 	Remember(ed25519.PublicKey) bool
 }
 
+// LostKey stands for a key that the node has remembered and can no longer read. No machine passes for it.
+var LostKey = ed25519.PublicKey(bytes.Repeat([]byte{0xff}, ed25519.PublicKeySize))
+
 var (
+	errLostKey     = fail(ErrStranger, "this node cannot read its file of the peers' keys, so it does not know whether the peer is the right machine")
 	errOtherKey    = fail(ErrStranger, "the peer does not have the key that this node remembers for it")
 	errNoKey       = fail(ErrStranger, "the peer shows no key, and this node remembers one for it")
 	errClearAgain  = fail(ErrStranger, "the peer does not encrypt, and this node remembers that it did")
@@ -67,6 +72,8 @@ func (a *attempt) proof() *wire.Proof {
 func (a *attempt) recognise(theirs *wire.Proof) (shown ed25519.PublicKey, _ error) {
 	known, ours := a.p.knownKey(), a.proof()
 	switch {
+	case known.Equal(LostKey):
+		return nil, errLostKey
 	case ours == nil && known != nil:
 		return nil, errClearAgain
 	case theirs == nil && known != nil:

@@ -80,6 +80,7 @@ func TestWhoIsTurnedAway(t *testing.T) {
 	}{
 		{"another key", errOtherKey, func(a, b *Params) { b.Key = keyOf(3) }},
 		{"another key with the secret", errOtherKey, func(a, b *Params) { a.Secret, b.Secret, b.Key = "s", "s", keyOf(3) }},
+		{"our file is damaged", errLostKey, func(a, b *Params) { a.Memory = &memory{LostKey} }},
 		{"no key", errNoKey, func(a, b *Params) { b.Key = nil }},
 		{"clear text", errClearAgain, func(a, b *Params) { b.Encryption = nil }},
 		{"we have another key", ErrUnknownToPeer, func(a, b *Params) { a.Memory, b.Memory = &memory{}, &memory{publicKeyOf(3)} }},

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/urbd/urbd/internal/atomicfile"
@@ -14,7 +16,7 @@ import (
 	"github.com/urbd/urbd/internal/stored"
 )
 
-var bookFile = stored.Kind{Next: "It is written anew, with the machines that connect next"}
+var bookFile = stored.Kind{Next: "Make sure that each peer is the right machine, and run 'urbdadm accept-peer' for it"}
 
 type entry struct {
 	NodeID uint32 `json:"node_id"`
@@ -25,6 +27,10 @@ type entry struct {
 type pages struct {
 	Peers         []entry `json:"peers"`
 	ExcusesSecret bool    `json:"excuses_secret,omitempty"`
+
+	// These two have a bit for each node-id.
+	Lost     uint32 `json:"lost,omitzero"`     // Its key may have been in a file that could not be read.
+	Accepted uint32 `json:"accepted,omitzero"` // An administrator has given its key up, and no other has come since.
 }
 
 // A Book has the keys that one resource remembers of its peers.
@@ -36,11 +42,11 @@ type Book struct {
 	mu           sync.Mutex
 	pages        pages
 	hasForgotten bool // The file may have a key that the pages lack.
-	keepsFile    bool // The file could not be read and may yet be good, so only a key that is forgotten replaces it.
+	keepsFile    bool // The file could not be read, so only a key that is forgotten replaces it.
 }
 
 // Open reads the book of a resource. hasRunBefore says that the node has had the resource up. The book works also after an
-// error, and is empty then.
+// error, and has lost the keys of all peers then.
 func Open(home *kept.Home, hasRunBefore bool) (*Book, error) {
 	b := &Book{home: home}
 	if !home.Stores() {
@@ -50,10 +56,11 @@ func Open(home *kept.Home, hasRunBefore bool) (*Book, error) {
 	if err == nil {
 		return b, nil
 	}
-	b.pages.ExcusesSecret, b.keepsFile = hasRunBefore, !isLost(err)
-	if errors.Is(err, fs.ErrNotExist) {
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
+		b.pages.ExcusesSecret = hasRunBefore
 		return b, nil
 	}
+	b.pages.Lost, b.keepsFile = math.MaxUint32, true
 	return b, err
 }
 
@@ -73,14 +80,28 @@ func (b *Book) FollowOlderRelease() {
 	b.pages.ExcusesSecret = true
 }
 
-// NodeIDs returns a bit for the node-id of each peer whose key is known.
+// NodeIDs returns a bit for the node-id of each peer whose key is known or lost.
 func (b *Book) NodeIDs() (set uint32) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, e := range b.pages.Peers {
 		set |= 1 << e.NodeID
 	}
-	return set
+	return set | b.pages.Lost
+}
+
+// IsLost reports whether the key of a peer may have been in a file that could not be read. No machine is taken for that peer.
+func (b *Book) IsLost(nodeID uint32) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.pages.Lost&(1<<nodeID) != 0
+}
+
+// IsAccepted reports whether Accept has given up the key of a peer, and no other has been remembered since.
+func (b *Book) IsAccepted(nodeID uint32) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.pages.Accepted&(1<<nodeID) != 0
 }
 
 // Known returns the key of a peer, or nil.
@@ -99,24 +120,32 @@ func (b *Book) find(nodeID uint32, host string) ed25519.PublicKey {
 	return nil
 }
 
-// Remember notes the key of a peer in memory. It returns false if another one is known.
+// Remember notes the key of a peer in memory. It returns false if another one is known or lost.
 func (b *Book) Remember(nodeID uint32, host string, key ed25519.PublicKey) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if known := b.find(nodeID, host); known != nil {
+	if known := b.find(nodeID, host); known != nil || b.pages.Lost&(1<<nodeID) != 0 {
 		return known.Equal(key)
 	}
+	b.pages.Accepted &^= 1 << nodeID
 	b.pages.Peers = append(without(b.pages.Peers, 1<<nodeID), entry{nodeID, host, key})
 	return true
 }
 
 // Forget removes keys from memory. nodeIDs has a bit for each peer.
-func (b *Book) Forget(nodeIDs uint32) {
+func (b *Book) Forget(nodeIDs uint32) { b.forget(nodeIDs, 0) }
+
+// Accept is Forget for peers that stay, and whose next machine an administrator vouches for.
+func (b *Book) Accept(nodeIDs uint32) { b.forget(nodeIDs, nodeIDs) }
+
+func (b *Book) forget(nodeIDs, accepted uint32) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	left := without(b.pages.Peers, nodeIDs)
-	b.hasForgotten = b.hasForgotten || len(left) < len(b.pages.Peers)
+	b.hasForgotten = b.hasForgotten || len(left) < len(b.pages.Peers) || b.pages.Lost&nodeIDs != 0
 	b.pages.Peers = left
+	b.pages.Lost &^= nodeIDs
+	b.pages.Accepted = b.pages.Accepted&^nodeIDs | accepted
 }
 
 func without(all []entry, nodeIDs uint32) []entry {
@@ -145,7 +174,7 @@ func (b *Book) Store() error {
 func (b *Book) write(path string) error {
 	b.mu.Lock()
 	now, hasForgotten, keepsFile := b.pages, b.hasForgotten, b.keepsFile
-	b.hasForgotten = false
+	b.hasForgotten, b.keepsFile = false, keepsFile && !hasForgotten
 	b.mu.Unlock()
 	text, err := bookFile.Encode(now)
 	if err != nil || keepsFile && !hasForgotten || bookFile.Has(path, text) {
@@ -153,7 +182,8 @@ func (b *Book) write(path string) error {
 	}
 	err = bookFile.WriteBytes(path, text)
 	// A full disk still lets a file go. With the old key in it, the node would refuse its peer after a reboot.
-	if err != nil && hasForgotten && atomicfile.Remove(path) != nil {
+	// A damaged file stays, because without it the other peers would not be refused.
+	if err != nil && hasForgotten && now.Lost == 0 && atomicfile.Remove(path) != nil {
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		b.hasForgotten = true

@@ -88,7 +88,18 @@ func TestBook(t *testing.T) {
 		t.Fatalf("after an older release: %+v", b.pages)
 	}
 	must(t, os.WriteFile(home.Path(kept.Peers), []byte("damage"), 0o644))
-	if b, err = Open(home, true); !stored.IsRefused(err) || !b.Remember(1, "beta", second) || !second.Equal(reopen(b).Known(1, "beta")) {
+	if b, err = Open(home, true); !stored.IsRefused(err) || b.Remember(1, "beta", second) || b.ExcusesSecret() {
 		t.Fatalf("after damage: %+v, %v", b.pages, err)
+	}
+	must(t, home.Use(kept.Peers, b.write))
+	if b, _ = Open(home, true); !b.IsLost(1) {
+		t.Fatalf("after damage and a reboot: %+v", b.pages)
+	}
+	b.Accept(1 << 1)
+	if b = reopen(b); b.IsLost(1) || !b.IsAccepted(1) || !b.IsLost(2) {
+		t.Fatalf("after beta alone is accepted: %+v", b.pages)
+	}
+	if !b.Remember(1, "beta", second) || b.IsAccepted(1) || !second.Equal(reopen(b).Known(1, "beta")) {
+		t.Fatalf("after beta has connected: %+v", b.pages)
 	}
 }

@@ -56,6 +56,23 @@ func (k *OwnKey) Latest() ed25519.PrivateKey {
 	return key
 }
 
+// WriteBack restores the file of a key that is in use. It returns why that file still cannot be read.
+func (k *OwnKey) WriteBack() error {
+	k.mu.Lock()
+	hasKey := k.key != nil
+	k.mu.Unlock()
+	if !hasKey {
+		return nil
+	}
+	for looks := 0; ; looks++ {
+		_, err := readKey(keyFile, kept.NodeKey.Path(k.Roots[kept.VarLib]))
+		if err == nil || looks == 2 { // The first look may have begun before the loss.
+			return err
+		}
+		k.Await(context.Background())
+	}
+}
+
 // beginLook returns the key that is known now, and the look that is under way. That is nil if the daemon has no folder.
 func (k *OwnKey) beginLook() (ed25519.PrivateKey, context.Context) {
 	k.mu.Lock()

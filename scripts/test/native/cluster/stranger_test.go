@@ -92,3 +92,50 @@ func TestStrangerIsRefused(t *testing.T) {
 		})
 	}
 }
+
+func TestKeysAreNotGivenUpByAccident(t *testing.T) {
+	c, a, b := two(t, native.Options{LastingVotes: true})
+	awaitRemembered(t, c)
+	const showFiles = "cat " + nodeKey + " " + knownPeers
+	files := a.Shell(showFiles)
+
+	t.Log("A peer that is connected keeps its key.")
+	if text := a.Shell("urbdadm accept-peer r0 2>&1"); !strings.Contains(text, "that key is kept") || a.Shell(showFiles) != files {
+		t.Fatalf("accept-peer says %q, and leaves %s", text, a.Shell("cat "+knownPeers))
+	}
+
+	t.Log("Lost files are written back, and health warns while that fails.")
+	for _, lose := range []string{"rm", "truncate -s 9"} {
+		a.Shell(lose + " " + nodeKey + " " + knownPeers)
+		lab.Eventually(t, time.Minute, "the files after "+lose, func() error {
+			text := healthText(a)
+			if now, _ := a.Try("cat", nodeKey, knownPeers); strings.TrimSpace(now) != strings.TrimSpace(files) {
+				return fmt.Errorf("%s", text)
+			}
+			return nil
+		})
+	}
+	a.Shell("mount -t tmpfs -o ro none /var/lib/urbd")
+	awaitHealthSays(t, a, "recognise each other are not stored")
+	a.Shell("umount -l /var/lib/urbd")
+
+	t.Log("A damaged file refuses the peer, and the door that accept-peer opens is a warning.")
+	a.Run("urbdadm", "down", r0)
+	a.Kill()
+	a.Shell(": >" + knownPeers)
+	reboot(t, a)
+	awaitHealthSays(t, a, "cannot read its file of the peers' keys")
+	awaitHealthSays(t, a, "urbdadm accept-peer r0:beta")
+	if !a.Status().Alone() {
+		t.Fatalf("%v", a.Status())
+	}
+	b.Run("urbdadm", "disconnect", r0)
+	a.Run("urbdadm", "accept-peer", r0+":beta")
+	awaitHealthSays(t, a, "since accept-peer no key is remembered")
+	b.Run("urbdadm", "connect", r0)
+	c.InSync()
+	awaitRemembered(t, c)
+	if text := healthText(a); strings.Contains(text, "weak-secret") || strings.Contains(text, "shared-secret") {
+		t.Fatal(text)
+	}
+}
