@@ -6,7 +6,9 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/urbd/urbd/control/config"
 	"github.com/urbd/urbd/internal/pattern"
+	"github.com/urbd/urbd/internal/proc/shell"
 	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/internal/provision/reshape"
 	"github.com/urbd/urbd/internal/textfile"
@@ -196,7 +198,25 @@ func (c *change) showFiles() {
 
 var secretValue = pattern.Lazy(`shared-secret\s+("(\\.|[^"])*"|[^\s;]+)`)
 
-// differingLines lists the lines that only one of two files has, without the secret and without control characters.
+// quotedValue has the word before a quoted value as its first group, and the value as its second.
+var quotedValue = pattern.Lazy(`([\w-]+\s*)("(?:\\.|[^"])*"?)`)
+
+// withoutPasswords hides the secret and the arguments of handlers in a line of a resource's file.
+func withoutPasswords(line string) string {
+	if strings.HasPrefix(line, `"`) { // The name of the option is on an earlier line.
+		return `"..."`
+	}
+	line = quotedValue().ReplaceAllStringFunc(line, func(setting string) string {
+		found := quotedValue().FindStringSubmatch(setting)
+		if config.Find(config.SectionHandlers, strings.TrimSpace(found[1])) == nil {
+			return setting
+		}
+		return found[1] + `"` + shell.Public(strings.TrimSuffix(found[2][1:], `"`)) + `"`
+	})
+	return secretValue().ReplaceAllString(line, `shared-secret "..."`)
+}
+
+// differingLines lists the lines that only one of two files has, without passwords and without control characters.
 func differingLines(before, after string) string {
 	split := func(text string) (lines []string) {
 		for line := range strings.FieldsFuncSeq(string(textfile.Decode([]byte(text))), func(r rune) bool { return r == '\n' || r == '\r' }) {
@@ -216,7 +236,7 @@ func differingLines(before, after string) string {
 			if i := slices.Index(others, line); i >= 0 {
 				others = slices.Delete(others, i, i+1)
 			} else if line != "" {
-				fmt.Fprintf(&b, "  %s %s\n", mark, strings.Map(printable, secretValue().ReplaceAllString(line, `shared-secret "..."`)))
+				fmt.Fprintf(&b, "  %s %s\n", mark, strings.Map(printable, withoutPasswords(line)))
 			}
 		}
 	}

@@ -33,3 +33,16 @@ func TestDifferingLinesHideASecretInUTF16(t *testing.T) {
 		t.Errorf("%q", got)
 	}
 }
+
+func TestPlanHidesArgumentsOfHandlers(t *testing.T) {
+	for line, want := range map[string]string{
+		`handlers { split-brain "/bin/echo --password=\"a b\""; fence-peer "/bin/fence"; }`: `handlers { split-brain "/bin/echo SECRET"; fence-peer "/bin/fence"; }`,
+		`fence-peer "PASSWORD=a fence";`: `fence-peer "fence SECRET";`,
+		`"/bin/echo password";`:          `"..."`,
+		`disk "/dev/my disk";`:           `disk "/dev/my disk";`,
+	} {
+		if got := differingLines("", line); got != "  + "+want+"\n" {
+			t.Errorf("%s is shown as %s", line, got)
+		}
+	}
+}
