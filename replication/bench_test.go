@@ -128,7 +128,7 @@ func (t *twin) round() bool {
 		}
 	}
 	for _, x := range fx.Votes {
-		t.command(Command{Kind: CmdVoteStored, OfSightings: x.OfSightings})
+		t.command(Command{Kind: CmdVoteStored, Of: x.Of})
 	}
 	for i := range fx.Handler {
 		if fx.Handler[i].ID != 0 {

@@ -285,7 +285,15 @@ func (p *PeerDevice) noteWhoGivesWay(role state.Role) {
 	default:
 		return
 	}
-	d.place.informant.Forget(w.losingGeneration)
+	in := p.handshakeInput(disk, role)
+	loser := &in.Peer
+	if w.ruledKin == uuid9.Older {
+		loser = &in.Self
+	}
+	w.losesUnasked = loser.Disk == state.Inconsistent && loser.Flags&uuid.FlagDiscardMyData == 0
+	if !w.losesUnasked { // Otherwise a third disk may have the losing generation, with answered writes (rule 26).
+		d.place.informant.Forget(w.losingGeneration)
+	}
 	winner := w.told.Current
 	if w.ruledKin == uuid9.Older {
 		winner = w.said.Current

@@ -44,7 +44,7 @@ func (p *PeerDevice) ourStanding() standing.Standing {
 		standing.Patient.If(p.doesWithoutWrites()) |
 		standing.Flushes.If(s.TwoWrite() && p.conn.sendsStandings() && !d.anyMember((*PeerDevice).leadsAsKernel)) |
 		standing.Declines.If(p.asOurSource(p == direct).Declined())
-	s.Queued, s.Resync, s.Need = p.queuedGeneration(), p.resyncFlags(), p.need
+	s.Queued, s.Resync, s.Need, s.Memory = p.queuedGeneration(), p.resyncFlags(), p.need, p.memory()
 	return s
 }
 

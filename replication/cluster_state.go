@@ -104,6 +104,7 @@ type peerExchange struct {
 
 	ruledKin         uuid9.Kin // How our generation relates to the peer's by the decision of a policy or an administrator.
 	losingGeneration uint64    // The generation that lost that decision. The decision holds while the losing node has it.
+	losesUnasked     bool      // Nobody has made that decision. The losing disk is Inconsistent, and takes the data of any source.
 
 	offer cluster.Offer
 	// resyncFailed is true if a resync from the peer's present disk left blocks out, and our disk has not been UpToDate

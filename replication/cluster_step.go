@@ -95,6 +95,7 @@ func (d *Device) runVolumeRules() {
 	d.takeUpSuccessor()
 	d.beginWhileWhole()
 	d.continueNewGeneration()
+	d.storeRemembered()
 	d.growIfAllHaveRoom()
 	d.reviewGrowingCopies()
 }

@@ -56,7 +56,7 @@ const (
 	CmdAdmit         // Vol, Refused. It answers Effects.Knock.
 	CmdResyncLimit   // Vol, Force. With Force, the volume's resyncs wait until the node runs fewer resyncs.
 	CmdOpeners       // Peer, Openers. It answers a Knock with Promotion.
-	CmdVoteStored    // Vol, OfSightings, Unstored. It answers a StoreVote.
+	CmdVoteStored    // Vol, Of, Unstored. It answers a StoreVote.
 	CmdFlushFailed   // Vol. The flush before an attach has failed, so the shell has given that attach up.
 	CmdLook          // Vol, Look. The Reply has Seen.
 	CmdCloseChecked  // Peer. It answers a Knock with Parting.
@@ -126,13 +126,14 @@ type Command struct {
 	Look     *look.Request
 	Refused  *Knock // The Knock that the shell has refused, or nil if it was granted.
 
-	Vote        []byte // For CmdNewVolume: the Data of the volume's last StoreVote, or nil if there is none.
-	Sightings   []byte // For CmdNewVolume: the same for its last StoreVote of sightings.
-	CacheKept   bool   // For CmdNewVolume: the volume's last CacheNote of this boot.
-	Unrecorded  bool   // For CmdResumePrimary: the previous engine kept no votes.
-	KeepRecord  bool   // For CmdForgetPeer: no administrator has typed the command, so it ends no record.
-	Unstored    bool   // For CmdVoteStored: the vote could not be stored.
-	OfSightings bool   // For CmdVoteStored: as in the StoreVote.
+	Vote       []byte   // For CmdNewVolume: the Data of the volume's last StoreVote, or nil if there is none.
+	Sightings  []byte   // For CmdNewVolume: the same for its last StoreVote of sightings.
+	Generation []byte   // For CmdNewVolume: the same for its last StoreVote of a generation.
+	CacheKept  bool     // For CmdNewVolume: the volume's last CacheNote of this boot.
+	Unrecorded bool     // For CmdResumePrimary: the previous engine kept no votes.
+	KeepRecord bool     // For CmdForgetPeer: no administrator has typed the command, so it ends no record.
+	Unstored   bool     // For CmdVoteStored: the vote could not be stored.
+	Of         VotePart // For CmdVoteStored: as in the StoreVote.
 
 	Openers   Openers // For CmdOpeners.
 	Users     Users

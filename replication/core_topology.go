@@ -25,6 +25,7 @@ func (c *Core) newVolume(cmd *Command) {
 	d.mark = c.nextMark & 63
 	d.startLedger(cmd.Vote)
 	d.recallSightings(cmd.Sightings)
+	d.recallGeneration(cmd.Generation)
 	i := 0
 	for i < len(c.vols) && c.vols[i].vol < d.vol {
 		i++
@@ -73,7 +74,7 @@ func (c *Core) delVolume(cmd *Command) {
 			return
 		}
 		idle := func() bool {
-			return !d.busy() && d.sizing.own == nil && !d.ledger.rules.Storing() && !d.hasSightingsToStore()
+			return !d.busy() && d.sizing.own == nil && !d.ledger.rules.Storing() && !d.hasSightingsToStore() && !d.place.informant.file.isStoring
 		}
 		d.leavePeers(func() {
 			c.when(idle, func() {

@@ -193,11 +193,19 @@ type Handler struct {
 type StoreVote struct {
 	Vol  int
 	Data []byte
-
-	// OfSightings says that Data is no vote, but what the node has seen of all votes and disks. That has a place of its
-	// own. One store of each kind may be under way, and the vote must not wait for the other.
-	OfSightings bool
+	Of   VotePart
 }
+
+// VotePart says what a StoreVote stores. Each part has a place of its own. One store of each may be under way, and the
+// vote must not wait for the others.
+type VotePart uint8
+
+// These are the parts.
+const (
+	OfVote       VotePart = iota
+	OfSightings           // What the node has seen of all votes and disks.
+	OfGeneration          // The newest generation that the node knows to have been in use.
+)
 
 // StateKind says what a Transition changed.
 type StateKind uint8

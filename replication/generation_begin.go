@@ -75,11 +75,11 @@ func (d *Device) newGenerationFacts() lineage.Cluster {
 		MustPropose:      d.hasSecondPrimary() && !d.mayBeNext(d.lineage.Proposed()),
 		AwaitsRecord:     d.awaitsSuccessor(),
 		HasDrawn:         d.mayBeNext(d.lineage.Drawn()),
-		AwaitsAnswers:    pl.awaitsFollowers || d.anyMember((*PeerDevice).holdsUp),
+		AwaitsAnswers:    pl.awaitsFollowers || d.anyMember((*PeerDevice).holdsUp) || d.awaitsStoredInformants(),
 		Stable:           d.generationIsStable(),
 		OnGoodDisk:       d.disk == state.UpToDate || d.peerServes(),
-		NeedsInformants:  d.needsInformants() || d.recorded(),
-		AwaitsInformants: d.anyMember((*PeerDevice).isNoInformantYet) || d.awaitsConfirmation(),
+		NeedsInformants:  d.needsInformants() || d.asksToStore() || d.recorded(),
+		AwaitsInformants: d.anyMember((*PeerDevice).isNoInformantYet) || d.awaitsStoredInformants() || d.awaitsConfirmation(),
 		HasSuccessor:     d.recorded() && d.successor() != 0,
 	}
 }

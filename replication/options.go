@@ -217,6 +217,9 @@ type Config struct {
 	AskOpeners bool
 	// KeepsVotes says that the shell carries out Effects.Votes. Without it no volume has a record.
 	KeepsVotes bool
+	// KeepsGeneration says that the shell carries out a StoreVote of a generation. Without it a restart makes the node
+	// forget for which data it has voted.
+	KeepsGeneration bool
 	// OnlyVotes says that the node never has data, and is one of hundreds in its process. It keeps no room for requests,
 	// and pings a Primary early only when another peer has pinged.
 	OnlyVotes bool

@@ -19,9 +19,9 @@ import (
 // An informant only reports generations that it has seen to be ancestors of the newest one. What it does
 // not recognise it leaves alone, so an informant that was away for long never outdates a good disk.
 //
-// The knowledge is in memory. A tie-breaker may lose it without harm. A disk that has lost its
-// tie-breaker does not get quorum back from it, and keepsQuorumInTie keeps the tie-breaker itself from
-// using that disk. A node with a disk that loses it is the limit that docs/internals/cluster.md describes.
+// A node that is meant to have a disk also stores that knowledge (quorum_heard_stored.go). A tie-breaker may lose it
+// without harm. A disk that has lost its tie-breaker does not get quorum back from it, and keepsQuorumInTie keeps the
+// tie-breaker itself from using that disk.
 
 // informant is what a volume remembers of the generations that were in use.
 type informant struct {
@@ -33,18 +33,20 @@ type informant struct {
 
 	// overtaken is the last result of Device.overtaken that went into the volume's quorum.
 	overtaken bool
+
+	file generationFile
 }
 
-// givesWay reports whether the peer's generation is to be overwritten with ours, whatever their descent.
+// givesWay reports whether an administrator or a policy has given up the peer's generation for ours.
 func (p *PeerDevice) givesWay() bool {
 	w := p.exchange()
-	return w.ruledKin == uuid9.Newer && uuid.Same(w.losingGeneration, w.heard.Gen)
+	return w.ruledKin == uuid9.Newer && !w.losesUnasked && uuid.Same(w.losingGeneration, w.heard.Gen)
 }
 
-// prevails reports whether our generation is to be overwritten with the peer's, whatever their descent.
+// prevails reports whether an administrator or a policy has given up our generation for the peer's.
 func (p *PeerDevice) prevails() bool {
 	w := p.exchange()
-	return w.ruledKin == uuid9.Older && uuid.Same(w.losingGeneration, p.dev.lineage.Current())
+	return w.ruledKin == uuid9.Older && !w.losesUnasked && uuid.Same(w.losingGeneration, p.dev.lineage.Current())
 }
 
 // rememberSettled notes the settled generation that the Primary with the given node-id uses.
@@ -112,7 +114,7 @@ func (p *PeerDevice) rememberPeersData() {
 // relay that all peers have answered.
 func (d *Device) rememberOwnData() {
 	pl := &d.place
-	if pl.informant.relaying && !d.anyMember((*PeerDevice).silent) {
+	if pl.informant.relaying && !d.anyMember((*PeerDevice).silent) && !d.awaitsStoredInformants() {
 		pl.informant.relaying = false
 	}
 	if pl.informant.overtaken != d.overtaken() {

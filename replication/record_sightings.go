@@ -182,7 +182,7 @@ func (d *Device) storeSightings() {
 		k.mayStoreAt = d.c.now + tickInterval
 	}
 	k.storeAt, k.countsUp, k.isStoring, k.storing = 0, false, true, s.counters.Own
-	d.c.out.Votes = append(d.c.out.Votes, StoreVote{Vol: int(d.vol), OfSightings: true, Data: s.encode()})
+	d.c.out.Votes = append(d.c.out.Votes, StoreVote{Vol: int(d.vol), Of: OfSightings, Data: s.encode()})
 }
 
 // sightingsStored takes the shell's answer. A store that has failed is not repeated, so that an idle volume stays idle.

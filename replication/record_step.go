@@ -325,7 +325,9 @@ func (d *Device) recordTimer() int64 {
 func (c *Core) voteStored(cmd *Command) {
 	switch d := c.device(uint16(cmd.Vol)); {
 	case d == nil:
-	case cmd.OfSightings:
+	case cmd.Of == OfGeneration:
+		d.rememberedIsStored(!cmd.Unstored)
+	case cmd.Of == OfSightings:
 		d.sightingsStored(!cmd.Unstored)
 	case d.ledger.rules.Storing():
 		d.ledger.rules.Stored(!cmd.Unstored, c.now)

@@ -55,7 +55,7 @@ func (r *resource) startEngine() error {
 	core := replication.New(replication.Config{
 		Name: r.name(), NodeID: uint8(r.opts.NodeID), Seed: binary.NativeEndian.Uint64(seed[:]),
 		Options: resOpts(&r.opts), Depth: uint32(r.n.cfg.Depth), AskSize: true, AskAccess: true, AskOpeners: true, Report: true,
-		KeepsVotes: r.n.keepsVotes(), LocalFlush: r.n.cfg.LocalFlush,
+		KeepsVotes: r.n.keepsVotes(), KeepsGeneration: r.n.keepsVotes(), LocalFlush: r.n.cfg.LocalFlush,
 	})
 	if info, err := os.Lstat(r.notebookFile()); err == nil && !info.Mode().IsRegular() {
 		_ = os.Remove(r.notebookFile()) // It has no notes. If it stays, the next call says so.

@@ -160,7 +160,8 @@ func (r *resource) reconfigure(ctx context.Context) error {
 	var cmds []*replication.Command
 	for _, v := range r.volumeList() {
 		cmds = append(cmds, &replication.Command{Kind: replication.CmdNewVolume, Vol: int(v.number), Client: v.conf.IntentionalDiskless,
-			Vote: r.loadVote(v.number), Sightings: r.loadSightings(v.number), CacheKept: r.keptCache(v)})
+			Vote: r.loadVote(v.number), Sightings: r.loadSightings(v.number, replication.OfSightings),
+			Generation: r.loadSightings(v.number, replication.OfGeneration), CacheKept: r.keptCache(v)})
 	}
 	if r.suspended {
 		cmds = append(cmds, &replication.Command{Kind: replication.CmdSuspendIO})

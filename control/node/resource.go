@@ -106,7 +106,7 @@ type resource struct {
 	hasVoteFile bool // A vote has been loaded or stored.
 
 	sightingsMu   sync.Mutex // The same for the sightings, for which no vote may wait. It guards the next field.
-	sightingsFail bool
+	sightingsFail [len(sightingsFiles)]bool
 
 	// predecessorKeptNoVotes says that the resource was taken over from a daemon that kept no votes, and
 	// has not been rebuilt yet.

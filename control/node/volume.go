@@ -14,7 +14,8 @@ import (
 func (n *Node) NewMinor(ctx context.Context, name string, minor, number uint32, c control.DeviceConf) control.Result {
 	return n.change(ctx, name, func(r *resource) control.Result {
 		res := r.command(ctx, &replication.Command{Kind: replication.CmdNewVolume, Vol: int(number), Client: c.IntentionalDiskless,
-			Vote: r.loadVote(number), Sightings: r.loadSightings(number)})
+			Vote: r.loadVote(number), Sightings: r.loadSightings(number, replication.OfSightings),
+			Generation: r.loadSightings(number, replication.OfGeneration)})
 		if !res.Succeeded() {
 			return res
 		}

@@ -58,7 +58,7 @@ func (r *resource) hasStoredVotes() bool {
 // storeVote serves as engine.Config.StoreVote. A vote of an engine that has been replaced is dropped, because the
 // next engine has already loaded the previous vote.
 func (r *resource) storeVote(e *engine.Engine, x replication.StoreVote) {
-	if x.OfSightings {
+	if x.Of != replication.OfVote {
 		r.storeSightings(e, x)
 		return
 	}
@@ -80,14 +80,25 @@ func (r *resource) storeVote(e *engine.Engine, x replication.StoreVote) {
 	_, _ = e.Command(r.life, &replication.Command{Kind: replication.CmdVoteStored, Vol: x.Vol, Unstored: err != nil})
 }
 
-// loadSightings returns what the node has stored about the votes and disks of a volume, or nil.
-func (r *resource) loadSightings(volume uint32) []byte {
+// sightingsFiles has the files that lie beside a vote, and what the log says if one of them cannot be stored.
+var sightingsFiles = [...]struct {
+	beside   func(vote string) string
+	unstored string
+}{
+	replication.OfSightings: {votes.SightingsFile,
+		"what this node has seen of its peers could not be stored, so a restored snapshot may go unnoticed. Make the directory writable"},
+	replication.OfGeneration: {votes.GenerationFile,
+		"the newest generation could not be stored, so writes wait if their quorum needs this node. Make the directory writable; urbd tries again every second"},
+}
+
+// loadSightings returns what the node has stored beside the vote of a volume, or nil.
+func (r *resource) loadSightings(volume uint32, of replication.VotePart) []byte {
 	if !r.n.keepsVotes() {
 		return nil
 	}
 	r.sightingsMu.Lock()
 	defer r.sightingsMu.Unlock()
-	sightings, err := votes.LoadSightings(votes.SightingsFile(r.voteFile(volume)))
+	sightings, err := votes.LoadSightings(sightingsFiles[of].beside(r.voteFile(volume)))
 	dropIfRefused(err)
 	if err != nil {
 		r.log.Warn().EmbedObject(markOfDamage(err)).Err(err).Uint32("volume", volume).
@@ -111,16 +122,15 @@ func (r *resource) storeSightings(e *engine.Engine, x replication.StoreVote) {
 		r.sightingsMu.Unlock()
 		return
 	}
-	err := votes.StoreSightings(r.life, votes.SightingsFile(r.voteFile(uint32(x.Vol))), x.Data)
-	isNews := r.sightingsFail != (err != nil)
-	r.sightingsFail = err != nil
+	err := votes.StoreSightings(r.life, sightingsFiles[x.Of].beside(r.voteFile(uint32(x.Vol))), x.Data)
+	isNews := r.sightingsFail[x.Of] != (err != nil)
+	r.sightingsFail[x.Of] = err != nil
 	r.sightingsMu.Unlock()
 	if isNews && err != nil && r.life.Err() == nil {
-		r.log.Warn().Err(err).Int("volume", x.Vol).
-			Msg("what this node has seen of its peers could not be stored, so a restored snapshot may go unnoticed. Make the directory writable")
+		r.log.Warn().Err(err).Int("volume", x.Vol).Msg(sightingsFiles[x.Of].unstored)
 	}
 	// An error means that the engine has ended, and nobody waits for the answer.
-	_, _ = e.Command(r.life, &replication.Command{Kind: replication.CmdVoteStored, Vol: x.Vol, OfSightings: true, Unstored: err != nil})
+	_, _ = e.Command(r.life, &replication.Command{Kind: replication.CmdVoteStored, Vol: x.Vol, Of: x.Of, Unstored: err != nil})
 }
 
 // awaitVoteStore waits for a call of storeVote that began before the resource was stopped. The call could

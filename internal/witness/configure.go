@@ -166,12 +166,12 @@ func (v *voter) sweepVotes() {
 // store writes a vote or sightings, and then tells the core.
 func (v *voter) store(x replication.StoreVote) {
 	file, write := v.r.voteFile(uint16(x.Vol)), votes.Store
-	if x.OfSightings {
+	if x.Of == replication.OfSightings {
 		file, write = votes.SightingsFile(file), votes.StoreSightings
 	}
 	v.stores.Add(1)
 	go func() {
-		if x.OfSightings { // Nothing waits for them.
+		if x.Of == replication.OfSightings { // Nothing waits for them.
 			_ = pause.For(v.life, time.Duration(sightingsGrid-now()%sightingsGrid)) // The store then fails too.
 		}
 		turns, err := v.r.site.stores, error(nil)
@@ -187,7 +187,7 @@ func (v *voter) store(x replication.StoreVote) {
 			if err != nil {
 				v.storeFailed(err)
 			}
-			v.command(replication.Command{Kind: replication.CmdVoteStored, Vol: x.Vol, OfSightings: x.OfSightings, Unstored: err != nil}, nil)
+			v.command(replication.Command{Kind: replication.CmdVoteStored, Vol: x.Vol, Of: x.Of, Unstored: err != nil}, nil)
 			v.r.dropLeavers()
 		})
 	}()

@@ -41,7 +41,7 @@ func TestServersHearOfLinksAndOfFailedStores(t *testing.T) {
 	if err := errors.Join(os.RemoveAll(inTheWay), os.WriteFile(inTheWay, nil, 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	r.inside(keys[0], func(v *voter) { v.store(replication.StoreVote{OfSightings: true, Data: make([]byte, 48)}) })
+	r.inside(keys[0], func(v *voter) { v.store(replication.StoreVote{Of: replication.OfSightings, Data: make([]byte, 48)}) })
 	awaitNews(t, alpha, link.News{Reaches: 0b01, CannotStore: true})
 	os.Remove(inTheWay)
 	awaitNews(t, alpha, link.News{Reaches: 0b01})

@@ -45,7 +45,7 @@ type Config struct {
 	Knock func(*Engine, replication.Knock)
 
 	// StoreVote is called, in a goroutine, to put a volume's vote on stable storage. It answers with
-	// CmdVoteStored. It is needed if the core has KeepsVotes.
+	// CmdVoteStored. It is needed if the core has KeepsVotes or KeepsGeneration.
 	StoreVote func(*Engine, replication.StoreVote)
 
 	// Refused is called in a goroutine when a request was failed because earlier engines died while they had

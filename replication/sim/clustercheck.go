@@ -27,8 +27,8 @@ func (s *saga) answer(v *Volume, op *operation, data []uint64) {
 	if s.isPromised(v) && ousted && op.begin > s.ousted[v] {
 		s.failf("node %d had a %v answered that began after another node was promoted\n%s", v.n.ID, op.op, s.Dump())
 	}
-	if s.guarded && !s.isPromised(v) && s.goesOnWithOldData(v, op) && s.voterForgot(v) {
-		panic(faultForgottenVote)
+	if s.guarded && !s.isPromised(v) && s.goesOnWithOldData(v, op) && s.kernelVotesAgain(v) {
+		panic(faultKernelVote)
 	}
 	if !op.isWrite() {
 		op.unsure = ousted && op.begin > s.ousted[v]
@@ -54,7 +54,7 @@ func (s *saga) answer(v *Volume, op *operation, data []uint64) {
 	before := s.descent.truth[v.num]
 	s.descent.answered(v, op)
 	if s.descent.truth[v.num] != before {
-		s.noteVoters(v)
+		s.voted[v.num] = s.votersOf(v)
 	}
 }
 
@@ -148,7 +148,6 @@ func (s *saga) transition(n *Node, t *replication.Transition) {
 	case t.Kind == replication.StCurrentUUID:
 		s.descent.begun(n.volume(uint16(t.Vol)))
 		s.noteGenerationWithoutRecord(n.volume(uint16(t.Vol)))
-		s.noteRestarts(n.volume(uint16(t.Vol)).gen())
 	}
 	if s.Conf.Net.Protocol != replication.ProtocolC && n.losesCopy(t) {
 		s.oracle.powerCut() // The lost disk may have had the only copy of answered writes.

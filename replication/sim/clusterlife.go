@@ -27,8 +27,7 @@ type saga struct {
 	rose      map[*Node]uint64   // When the node was promoted, by the oracle's clock.
 	roseAt    map[*Node]int64    // When the node was promoted, by the world's clock.
 	ousted    map[*Volume]uint64 // When a promotion or another node's write replaced this Primary (oracle's clock).
-	voted     map[uint16]voters  // By volume: who voted for the generation of the last answered write.
-	restarts  map[uint64]voters  // By generation: the restarts of all nodes before it began.
+	voted     map[uint16][]*Node // By volume: who voted for the generation of the last answered write.
 	flushedIn map[uint16]uint64  // By volume: the generation in which the last flush was answered.
 	partners  map[*Node]*partnership
 
@@ -177,8 +176,8 @@ func (s *saga) chapter() {
 func (s *saga) inhabit(seed uint64, n int, conf PairConfig) {
 	s.Cluster = NewCluster(seed, n, conf)
 	s.Conf.Sectors = cmp.Or(conf.Disk.DiskSize, conf.Sectors)
-	s.rose, s.ousted, s.voted = map[*Node]uint64{}, map[*Volume]uint64{}, map[uint16]voters{}
-	s.restarts, s.roseAt = map[uint64]voters{}, map[*Node]int64{}
+	s.rose, s.ousted, s.voted = map[*Node]uint64{}, map[*Volume]uint64{}, map[uint16][]*Node{}
+	s.roseAt = map[*Node]int64{}
 	s.partners, s.flushedIn = map[*Node]*partnership{}, map[uint16]uint64{}
 	s.moved, s.answering, s.voting = s.transition, s.answer, s.judgeVote
 	for _, node := range s.Nodes {

@@ -125,7 +125,7 @@ func (d *digest) effects(now int64, node uint8, fx *replication.Effects) {
 	}
 	for _, v := range fx.Votes {
 		begin(12)
-		d.add(uint64(v.Vol)<<1 | uint64(flag(v.OfSightings)))
+		d.add(uint64(v.Vol)<<1 + uint64(v.Of))
 		d.bytes(v.Data)
 	}
 	for _, c := range fx.Caches {

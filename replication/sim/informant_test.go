@@ -139,29 +139,19 @@ func TestRefusedWriteWaitsForAGeneration(t *testing.T) {
 	})
 }
 
-// An informant with a disk forgets when it is restarted, which only a record makes harmless. Without one, the
-// sweep recognises the loss by its cause, and meets it only then.
-func TestForgottenVoteIsRecognised(t *testing.T) {
+// An informant with a disk is restarted or cut off at each moment of a fail-over, with and without a record.
+func TestVoteWithoutADiskOutlastsARestart(t *testing.T) {
 	const plot = "3/fail over after a vote without a disk"
 	p := allPlots(t, func(name string) bool { return name == plot })[0]
-	met := 0
 	for i := range p.size(1) {
 		c := p.caseAt(i, 1)
 		if name := c.faults[c.strikes[0].fault].name; name == "crash 1" || name == "isolate 1" {
-			c.layout.unrecorded = false
-			if r := c.play(nil); r.fail != nil || r.cover[faultForgottenVote.String()] > 0 {
-				t.Fatalf("%v: with a record: %v, %v", c, r.fail, r.cover)
-			}
-			c.layout.unrecorded = true
-			r := c.play(nil)
-			n := r.cover[faultForgottenVote.String()]
-			if met += n; r.fail != nil || n > 0 && name != "crash 1" {
-				t.Fatalf("%v: %v, known fault met %d times", c, r.fail, n)
+			for _, c.layout.unrecorded = range []bool{false, true} {
+				if r := c.play(nil); r.fail != nil {
+					t.Fatalf("%v, without a record %v: %v", c, c.layout.unrecorded, r.fail)
+				}
 			}
 		}
-	}
-	if met == 0 {
-		t.Error("no restart of the informant led to old data: if that is mended, delete faultForgottenVote")
 	}
 }
 
@@ -226,11 +216,106 @@ func TestInformantOfDiscardedDataGivesWayToAllDisks(t *testing.T) {
 	}, clients(nC))
 }
 
-// Without a record, an informant that has forgotten can also give a suspended Primary its quorum back.
-func TestForgottenVoteForAReplacedPrimaryIsRecognised(t *testing.T) {
-	if l := LiveCluster(Options{Seed: 93222699, Skewed: true}); l.Fail != nil || l.Cover[faultForgottenVote.String()] != 1 {
-		t.Errorf("the life did not end with the known fault: %v", l.Fail)
+// In this life a restarted node without a whole disk meets a suspended Primary that was replaced, and there is no record.
+func TestRestartedInformantInALife(t *testing.T) {
+	if l := LiveCluster(Options{Seed: 93222699, Skewed: true}); l.Fail != nil {
+		t.Error(l.Fail.What)
 	}
+}
+
+// A node that has voted for a new Primary is restarted without that Primary's data. It gives the replaced Primary no
+// quorum, also without a record, and also if the power fails at the very moment at which the first write is answered.
+func TestRestartedInformantGivesAReplacedPrimaryNoQuorum(t *testing.T) {
+	for _, successor := range []int{nB, nC} {
+		for _, loseData := range []command{{Kind: replication.CmdInvalidate}, detaching} {
+			play(t, 3, func(s *stage) {
+				s.primary(nA)
+				s.write(nA, 0, allBlocks)
+				s.cut(nA, nB, nC)
+				op := s.hangs(nA)
+				s.do(nB, loseData)
+				s.Run(Second)
+				s.primary(successor)
+				s.expect(s.writeWithFUA(successor).Errno == 0, "the write failed")
+				s.Nodes[nB].Kill(true)
+				s.Nodes[nC].Kill(true)
+				s.start(nB)
+				s.link(nA, nB).Heal()
+				s.Run(30 * Second)
+				s.expect(!op.Done, "the replaced Primary has answered a write")
+				s.do(nA, deposing)
+			}, suspending, slowly, majorityWithoutRecord)
+		}
+	}
+}
+
+// A replaced Primary has begun a generation of its own, and meets an Inconsistent disk of the other branch. That disk takes
+// the data of any source, but nobody has discarded its generation.
+func TestInconsistentInformantKnowsASibling(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.do(nC, detaching)
+		op := s.submit(nA, replication.OpWrite, 0)
+		s.link(nA, nB).Cut()
+		s.Nodes[nA].Command(command{Kind: replication.CmdDisconnect, Peer: nB, Force: true})
+		s.until("n0 uuid", func() { s.link(nA, nC).Cut() })
+		s.Run(60 * Second)
+		s.do(nA, command{Kind: replication.CmdConnect, Peer: nB})
+		s.primary(nB)
+		s.write(nB, 1, 1)
+		s.vol(nC).Attach(s.Conf.Disk)
+		s.are(state.UpToDate, nC)
+		s.do(nC, command{Kind: replication.CmdInvalidate})
+		s.syncs(nB, nC)
+		s.cut(nB, nC)
+		s.heal(nA, nC)
+		s.Run(30 * Second)
+		s.expect(!op.Done, "the replaced Primary has answered a write")
+		s.do(nA, deposing)
+		s.cut(nA, nC)
+		s.splits(nA, nB)
+		s.discard(nA, nB)
+		s.discard(nC, nB)
+	}, suspending, slowly, majorityWithoutRecord)
+}
+
+// A node that cannot store a generation holds up only those writes whose quorum needs it.
+func TestWritesWaitOnlyForAQuorumOfStoredInformants(t *testing.T) {
+	for _, sick := range []int{nA, nB} {
+		play(t, 5, func(s *stage) {
+			s.vol(sick).vote.broken = true
+			s.primary(nA)
+			s.write(nA, 0, 1)
+			s.cut(nE, nA, nB, nC, nD)
+			s.write(nA, 1, 1)
+			s.cut(nD, nA, nB, nC)
+			op := s.hangs(nA)
+			s.vol(sick).vote.broken = false
+			s.ends(op, 0)
+		}, majorityWithoutRecord, func(s *stage) { s.Conf.Res.Quorum.Redundancy = 1 })
+	}
+}
+
+// Two lost nodes return as a majority. One of them has met the node that was forced meanwhile, and still knows of that
+// node's data after a restart, although the record has ended and its own disk is as old as the other one.
+func TestMajorityThatKnowsOfAForcedNodeStartsNoWriter(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.use(nA, 0, 1)
+		s.do(nB, detaching)
+		s.cut(nA, nB, nC)
+		s.kill(nC)
+		s.do(nA, byForce)
+		s.write(nA, 1, 1)
+		s.heal(nA, nB)
+		s.Run(Second)
+		s.cut(nA, nB)
+		s.kill(nB)
+		s.start(nB)
+		s.start(nC)
+		s.are(state.Outdated, nB, nC)
+		s.refuses(nB, promotion)
+		s.refuses(nC, promotion)
+	}, majority)
 }
 
 // The target of a resync forgets the newest generation when it is restarted. Under a record it still gives a

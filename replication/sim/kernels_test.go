@@ -8,8 +8,8 @@ func TestKernelLivesAreJudgedByDRBDsPromise(t *testing.T) {
 		seed  uint64
 		meets string
 	}{
-		{498, faultForgottenVote.String()}, // The voter has detached its disk.
-		{793, faultForgottenVote.String()}, // The voter is a tie-breaker.
+		{498, faultKernelVote.String()},  // The voter has detached its disk.
+		{1075, faultKernelVote.String()}, // The voter is a tie-breaker.
 		{452, "the operator ends a record by force"},
 		{507, "fault disk set back"},
 	} {

@@ -12,9 +12,9 @@ import (
 type knownFault string
 
 const (
-	// faultForgottenVote: a node with a disk gave its vote to a Primary without getting that Primary's
-	// writes, was restarted, and has now given its vote to a Primary with older data. A life ends here.
-	faultForgottenVote knownFault = "a restarted node without the data voted for old data"
+	// faultKernelVote: a node that is taken for kernel DRBD gave its vote to a Primary without getting that Primary's
+	// writes, and has now given its vote to a Primary with older data. A life ends here.
+	faultKernelVote knownFault = "a kernel without the data voted for old data"
 
 	// faultStaleRead: a Primary answered a read before it noticed that it had been replaced.
 	faultStaleRead knownFault = "a replaced Primary answered a read with old data"
@@ -25,42 +25,17 @@ const knownPrefix = "known fault: "
 
 func (f knownFault) String() string { return knownPrefix + string(f) }
 
-// voters are the nodes with a disk that a Primary's quorum may rest on, each with its count of restarts.
-type voters map[*Node]int
-
-// votersOf returns the voters that the quorum of the Primary of v may rest on. A Primary without a disk may have its
-// quorum from its peers' peers. Among kernels a tie-breaker is listed too, because it cannot be an informant.
-func (s *saga) votersOf(v *Volume) voters {
-	all := voters{}
+// votersOf returns the nodes that the quorum of the Primary of v may rest on. A Primary without a disk may have its
+// quorum from its peers' peers.
+func (s *saga) votersOf(v *Volume) (all []*Node) {
 	borrows := !v.attached
 	for _, o := range s.Nodes {
 		through := func(server *Node) bool { return server.Core != nil && v.n.replicates(server) && server.replicates(o) }
-		if (!s.client(o) || s.areKernels()) && (o == v.n || v.n.replicates(o) || borrows && slices.ContainsFunc(s.Nodes, through)) {
-			all[o] = o.life
+		if o == v.n || v.n.replicates(o) || borrows && slices.ContainsFunc(s.Nodes, through) {
+			all = append(all, o)
 		}
 	}
 	return all
-}
-
-// noteRestarts notes how often each node had been restarted when a generation first reached a disk.
-func (s *saga) noteRestarts(gen uint64) {
-	if s.restarts[gen] == nil {
-		s.restarts[gen] = voters{}
-		for _, n := range s.Nodes {
-			s.restarts[gen][n] = n.life
-		}
-	}
-}
-
-// noteVoters notes the voters behind the first answered write of a generation. A voter may have been
-// restarted between its vote and the answer, so restarts count from the beginning of the generation.
-func (s *saga) noteVoters(v *Volume) {
-	s.voted[v.num] = s.votersOf(v)
-	for n, life := range s.restarts[v.shown()] {
-		if _, voted := s.voted[v.num][n]; voted {
-			s.voted[v.num][n] = life
-		}
-	}
 }
 
 // goesOnWithOldData reports whether a Primary answers a request from data that lack an answered write. A replaced
@@ -74,17 +49,12 @@ func (s *saga) goesOnWithOldData(v *Volume, op *operation) bool {
 	return !s.descent.stems(v.shown(), newest)
 }
 
-// voterForgot reports whether a Primary has a voter that also voted for the last answered write, has been
-// restarted since, and has no attached disk that could remind it of that write's generation. An Inconsistent disk
-// cannot, because it takes the data of any source. Among kernels no restart is needed, because their packets cannot tell a
-// Primary what a voter remembers.
-func (s *saga) voterForgot(v *Volume) bool {
-	for o := range s.votersOf(v) {
-		life, voted := s.voted[v.num][o]
+// kernelVotesAgain reports whether a Primary among kernels has a voter that also voted for the last answered write, and
+// has no attached disk with that write's generation. An Inconsistent disk does not count, because it takes the data of
+// any source. The packets of a kernel cannot tell a Primary what such a voter remembers.
+func (s *saga) kernelVotesAgain(v *Volume) bool {
+	return s.areKernels() && slices.ContainsFunc(s.votersOf(v), func(o *Node) bool {
 		theirs := o.vols[v.num]
-		if voted && (life != o.life || s.areKernels()) && (o.Core == nil || !s.descent.good(theirs) || theirs.Disk() == state.Inconsistent) {
-			return true
-		}
-	}
-	return false
+		return slices.Contains(s.voted[v.num], o) && (o.Core == nil || !s.descent.good(theirs) || theirs.Disk() == state.Inconsistent)
+	})
 }

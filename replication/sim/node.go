@@ -124,7 +124,7 @@ func (n *Node) Start(opts replication.ResOpts) {
 		panic("sim: node started twice")
 	}
 	n.config = replication.Config{Name: "r0", NodeID: n.ID, Seed: n.w.rng.Uint64(), Options: opts,
-		Depth: depth, Seen: n.seen, LocalFlush: n.w.localFlush, KeepsVotes: !n.w.keepsNoVotes, Report: n.w.reports,
+		Depth: depth, Seen: n.seen, LocalFlush: n.w.localFlush, KeepsVotes: !n.w.keepsNoVotes, KeepsGeneration: true, Report: n.w.reports,
 		AskOpeners: n.shell != nil, AskSize: n.shell != nil, AskAccess: n.servesReaders, OnlyVotes: n.onlyVotes}
 	n.Core = replication.New(n.config)
 	n.replies = map[uint64]*Pending{}

@@ -34,7 +34,7 @@ func TestRecord_OldVoteGivesNoSecondWriter(t *testing.T) {
 				s.cut(nA, nB, nC)
 				s.primary(nB)
 				s.write(nB, 2, 1)
-				s.vol(nA).vote.sightings = old.sightings
+				s.vol(nA).vote.sightings.data = old.sightings.data
 				s.restartsWithVote(nA, old.data)
 				for range 2 {
 					s.Run(10 * Second)

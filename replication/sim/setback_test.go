@@ -181,7 +181,7 @@ func TestImageThatIsPromotedIsCopiedInFull(t *testing.T) {
 			old := s.outdatedImage(nA)
 			s.crashAndRestore(nA, old)
 			if !nodeKnows {
-				s.vol(nA).vote.sightings = nil
+				s.vol(nA).vote.sightings.data = nil
 			}
 			s.link(nA, nB).Cut()
 			s.start(nA)

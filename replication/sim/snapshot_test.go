@@ -75,11 +75,11 @@ func TestSnapshotOfATieBreaker(t *testing.T) {
 			s.Nodes[nC].restoreSnapshot(old)
 		},
 		"only the file of its vote": func(s *stage, old snapshot) {
-			old.votes[0].sightings = s.vol(nC).vote.sightings
+			old.votes[0].sightings.data = s.vol(nC).vote.sightings.data
 			s.Nodes[nC].restoreSnapshot(old)
 		},
 		"from before it had sightings": func(s *stage, old snapshot) {
-			old.votes[0].sightings = nil
+			old.votes[0].sightings.data = nil
 			s.Nodes[nC].restoreSnapshot(old)
 		},
 	} {
@@ -105,7 +105,7 @@ func TestSnapshotOfAVoteDoesNotCatchUp(t *testing.T) {
 		old := s.snapshotInUse()
 		s.powerOffAll()
 		s.Nodes[nC].restoreSnapshot(old[nC])
-		s.Nodes[nA].wasSetBack, s.vol(nA).vote.sightings = true, old[nA].votes[0].sightings
+		s.Nodes[nA].wasSetBack, s.vol(nA).vote.sightings.data = true, old[nA].votes[0].sightings.data
 		s.startAndWait(nA, nC)
 		s.primary(nA)
 		for range 4 {
@@ -191,7 +191,7 @@ func TestSnapshotOfADiskIsNoticedByItsNode(t *testing.T) {
 		old := s.snapshotInUse()
 		s.powerOffAll()
 		s.Nodes[nA].restore(old[nA].disks)
-		s.vol(nB).vote.sightings = nil
+		s.vol(nB).vote.sightings.data = nil
 		s.startAndWait(nA)
 		s.refuses(nA, promotion)
 		s.start(nB)

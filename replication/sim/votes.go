@@ -15,12 +15,18 @@ type voteFile struct {
 
 	isWithheld bool // A story has made the volume without giving it data.
 
-	// The sightings have a file of their own in the same folder.
-	sightings, writingSightings []byte
+	// These have files of their own in the same folder.
+	sightings, generation sideFile
+}
+
+// sideFile is a file beside a vote.
+type sideFile struct {
+	data, writing []byte
+	isWritten     bool
 }
 
 // withoutRecords takes the place for votes from nodes that have nothing configured yet. They follow the rules that
-// hold wherever something prevents a record, such as a kernel among the nodes.
+// hold wherever something prevents a record, such as a configured node that has never been up.
 func (c *Cluster) withoutRecords() {
 	c.keepsNoVotes = true
 	for _, n := range c.Nodes {
@@ -30,11 +36,15 @@ func (c *Cluster) withoutRecords() {
 }
 
 func (n *Node) storeVote(x replication.StoreVote) {
-	if x.OfSightings {
-		n.storeSightings(x)
+	f, life := &n.volume(uint16(x.Vol)).vote, n.life
+	switch x.Of {
+	case replication.OfSightings:
+		n.storeBesideVote(x, &f.sightings, "sightings")
+		return
+	case replication.OfGeneration:
+		n.storeBesideVote(x, &f.generation, "generation")
 		return
 	}
-	f, life := &n.volume(uint16(x.Vol)).vote, n.life
 	if f.writing != nil {
 		n.w.failf("node %d: two votes of volume %d are written at once", n.ID, x.Vol)
 	}
@@ -57,36 +67,37 @@ func (n *Node) storeVote(x replication.StoreVote) {
 	n.w.after(max(f.stuck-n.w.now, 0)+n.w.rng.Between(50e3, 2e6), stored)
 }
 
-func (n *Node) storeSightings(x replication.StoreVote) {
+func (n *Node) storeBesideVote(x replication.StoreVote, file *sideFile, what string) {
 	f, life := &n.volume(uint16(x.Vol)).vote, n.life
-	if f.writingSightings != nil {
-		n.w.failf("node %d: the sightings of volume %d are written twice at once", n.ID, x.Vol)
+	if file.isWritten {
+		n.w.failf("node %d: two stores of the %s of volume %d are under way", n.ID, what, x.Vol)
 	}
-	f.writingSightings = x.Data
-	n.w.Cover["sightings stored"]++
+	file.writing, file.isWritten = x.Data, true
+	n.w.Cover[what+" stored"]++
 	dice := n.w.sightingDice()
 	n.w.after(max(f.stuck-n.w.now, 0)+dice.Between(50e3, 2e6), func() {
 		if n.life != life {
 			return
 		}
 		if !f.broken || dice.Chance(0.5) {
-			f.sightings = x.Data
+			file.data = x.Data
 		}
-		f.writingSightings = nil
-		n.tracef("sightings of volume %d stored: %v", x.Vol, !f.broken)
+		file.isWritten = false
+		n.tracef("%s of volume %d stored: %v", what, x.Vol, !f.broken)
 		n.step(&replication.Event{Kind: replication.EvCommand,
-			Cmd: &replication.Command{Kind: replication.CmdVoteStored, Vol: x.Vol, OfSightings: true, Unstored: f.broken}})
+			Cmd: &replication.Command{Kind: replication.CmdVoteStored, Vol: x.Vol, Of: x.Of, Unstored: f.broken}})
 	})
 }
 
-// sightingDice returns dice for a store of sightings. Nothing waits for such a store, so it leaves the world's dice alone.
+// sightingDice returns dice for a store beside a vote, which leaves the world's dice alone.
 func (w *World) sightingDice() *Rand { return &Rand{uint64(w.now)} }
 
-// loadSightings adds the file of sightings to a CmdNewVolume.
+// loadSightings adds the files beside the vote to a CmdNewVolume.
 func (n *Node) loadSightings(cmd *replication.Command) {
 	for _, v := range n.vols {
 		if int(v.num) == cmd.Vol {
-			cmd.Sightings, v.vote.isWithheld = v.vote.sightings, cmd.Vote == nil && v.vote.data != nil
+			cmd.Sightings, cmd.Generation = v.vote.sightings.data, v.vote.generation.data
+			v.vote.isWithheld = cmd.Vote == nil && v.vote.data != nil
 		}
 	}
 }
@@ -105,10 +116,13 @@ func (v *Volume) interruptVote() {
 	if v.vote.writing != nil && v.n.w.rng.Chance(0.5) {
 		v.keepVote()
 	}
-	if v.vote.writingSightings != nil && v.n.w.sightingDice().Chance(0.5) {
-		v.vote.sightings = v.vote.writingSightings
+	v.vote.writing = nil
+	for _, file := range []*sideFile{&v.vote.sightings, &v.vote.generation} {
+		if file.isWritten && v.n.w.sightingDice().Chance(0.5) {
+			file.data = file.writing
+		}
+		file.isWritten = false
 	}
-	v.vote.writing, v.vote.writingSightings = nil, nil
 }
 
 // breakVotes makes the writes of the first volume's vote fail or hang for up to five seconds. It hits n, or sometimes

@@ -31,6 +31,10 @@ const (
 // SightingsFile returns the name of the file with the sightings that belong to the vote in the given file.
 func SightingsFile(vote string) string { return vote + sightingsSuffix }
 
+// GenerationFile returns the name of the file with the newest generation that a node without a record has seen in use. It
+// has the same format, and the functions for sightings load and store it.
+func GenerationFile(vote string) string { return SightingsFile(vote) + "-generation" }
+
 // IsSightings reports whether a file in the directory of a resource has sightings, and no vote.
 func IsSightings(name string) bool { return strings.Contains(name, sightingsSuffix) }
 

@@ -78,7 +78,7 @@ func Check(file string) []error {
 		}
 		return nil
 	}
-	return []error{check(file, decodeVote), check(SightingsFile(file), decodeSightings)}
+	return []error{check(file, decodeVote), check(SightingsFile(file), decodeSightings), check(GenerationFile(file), decodeSightings)}
 }
 
 func load(file string, decode func([]byte) ([]byte, error)) ([]byte, error) {

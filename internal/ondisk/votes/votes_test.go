@@ -74,6 +74,9 @@ func TestDamageIsNamed(t *testing.T) {
 
 func TestDamagedFiles(t *testing.T) {
 	file := storedVote(t, t.TempDir(), "a vote")
+	if err := StoreSightings(t.Context(), GenerationFile(file), []byte("generation")); err != nil {
+		t.Fatal(err)
+	}
 	if err := StoreSightings(t.Context(), SightingsFile(file), []byte("seen")); err != nil {
 		t.Fatal(err)
 	}

@@ -54,6 +54,12 @@ func (s Standing) String() string {
 	if s.Need == Needed {
 		text += " needs-you"
 	}
+	if s.Memory&AsksToStore != 0 {
+		text += " asks-to-store"
+	}
+	if s.Memory&WouldForget != 0 {
+		text += " would-forget"
+	}
 	for i, name := range resyncFlagNames {
 		if s.Says(1 << i) {
 			text += " " + name

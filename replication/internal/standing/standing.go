@@ -125,8 +125,19 @@ type Standing struct {
 	Queued uint64
 	Resync ResyncFlags
 
-	Need Need
+	Need   Need
+	Memory Memory
 }
+
+// Memory is what the nodes of a volume without a record say about storing the newest generation. Releases before 0.6 say
+// nothing, and ignore it.
+type Memory uint8
+
+// These are the flags of Memory.
+const (
+	AsksToStore Memory = 1 << iota // The sender's quorum has to store the newest generation, because some disk may lack it.
+	WouldForget                    // The receiver asks for that, and the sender has not done it yet.
+)
 
 // Need is a Primary's word on whether it keeps its quorum if the receiver leaves it in order. The receiver
 // cannot work that out, because the Primary may reach other nodes than the receiver does.

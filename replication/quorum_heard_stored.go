@@ -1,0 +1,148 @@
+package replication
+
+import (
+	"slices"
+
+	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/internal/quorum"
+	"github.com/urbd/urbd/replication/internal/standing"
+	"github.com/urbd/urbd/replication/internal/uuid9"
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/uuid"
+)
+
+// This file keeps an informant's knowledge on stable storage while the volume has no record (rule 26).
+//
+// The invariant is that every quorum has a node which knows the generation of the last answered write. Any two quorums
+// have a node in common, but that node may have been restarted in between. Its disk need not remind it, because the disk
+// may be old, Inconsistent or gone. So a Primary that leaves a disk behind answers no write in a new generation until the
+// nodes that have stored that generation beside their vote are a quorum. Under a record the votes themselves name it.
+//
+// The Primary waits in the same way before it goes on from a generation, because an informant recognises only the first
+// generation of a dead end.
+
+// generationRetry is how long a node waits after it has failed to store a generation, in nanoseconds.
+const generationRetry = 1e9
+
+// generationFile is the state of the file in which a volume stores informant.Newest. A nil generation is an empty file.
+type generationFile struct {
+	stable    *uuid9.Said
+	writing   *uuid9.Said
+	isStoring bool
+	isResting bool // The last store has failed, and generationRetry has not passed since.
+}
+
+// recallGeneration gives a new volume the generation that the shell has found for it. A record knows better, because the
+// file is not kept up under a record.
+func (d *Device) recallGeneration(file []byte) {
+	w := &d.place.informant
+	stored, err := uuid9.DecodeDescent(file)
+	if err != nil {
+		d.traceRecord(state.CauseNone, "the stored generation is ignored, because "+err.Error())
+	}
+	w.file.stable = stored
+	if !d.ledger.rules.InForce() {
+		w.Newest = stored
+	}
+}
+
+// wouldForget reports whether this node has to store the generation that it remembers, and has not done so yet.
+func (d *Device) wouldForget() bool {
+	if d.client || !d.hasToRemember() {
+		return false
+	}
+	newest, stable := d.place.informant.Newest, d.place.informant.file.stable
+	if newest == nil || stable == nil {
+		return newest != stable
+	}
+	return !uuid.Same(newest.Current, stable.Current) || !stable.HasAncestors() && newest.HasAncestors()
+}
+
+// storeRemembered has the shell store the generation that we remember, if that is due.
+func (d *Device) storeRemembered() {
+	w := &d.place.informant
+	if w.file.isStoring || w.file.isResting || d.removed || !d.wouldForget() {
+		return
+	}
+	w.file.writing, w.file.isStoring = nil, true
+	if w.Newest != nil {
+		w.file.writing = new(*w.Newest)
+	}
+	d.c.out.Votes = append(d.c.out.Votes, StoreVote{Vol: int(d.vol), Of: OfGeneration, Data: uuid9.EncodeDescent(w.Newest)})
+}
+
+// rememberedIsStored takes the shell's answer.
+func (d *Device) rememberedIsStored(ok bool) {
+	c, f := d.c, &d.place.informant.file
+	if !f.isStoring {
+		return
+	}
+	f.isStoring, f.isResting = false, !ok
+	if ok {
+		f.stable = f.writing
+		c.markRulesDue()
+		return
+	}
+	f.stable = nil // The file may have either generation now.
+	c.whenOrAt(c.now+generationRetry, func() bool { return d.removed }, func() {
+		f.isResting = false
+		c.markRulesDue()
+	})
+}
+
+// reliesOnInformants reports whether the volume has quorum without a record, and a place to store a generation.
+func (d *Device) reliesOnInformants() bool {
+	return d.c.cfg.KeepsGeneration && d.c.countsVotes() && !d.recorded()
+}
+
+// someDiskMayBeOld reports whether some disk may keep a generation older than the newest. An Inconsistent disk has no data
+// that a Primary could use.
+func (d *Device) someDiskMayBeOld() bool {
+	mayBeOld := func(disk state.Disk) bool { return disk != state.UpToDate && disk != state.Inconsistent }
+	isOld := func(p *PeerDevice) bool { return p != nil && !p.client() && (!p.established() || mayBeOld(p.disk)) }
+	return !d.client && mayBeOld(d.disk) || slices.ContainsFunc(d.peerDevices(), isOld) || len(d.unconfigured()) > 0
+}
+
+// hasToRemember reports whether the newest generation has to be stored. A peer may miss a disk before we do.
+func (d *Device) hasToRemember() bool {
+	return d.reliesOnInformants() && (d.someDiskMayBeOld() || d.anyMember((*PeerDevice).asksToStore))
+}
+
+// asksToStore reports whether our quorum has to store the newest generation, for our own writes or for those of a Primary
+// that has its quorum from us.
+func (d *Device) asksToStore() bool {
+	if d.place.leads {
+		return d.reliesOnInformants() && d.someDiskMayBeOld()
+	}
+	return d.place.informant.relaying && d.hasToRemember()
+}
+
+func (p *PeerDevice) asksToStore() bool { return p.exchange().heard.Memory&standing.AsksToStore != 0 }
+
+// memory returns what our standing tells the peer about all this.
+func (p *PeerDevice) memory() (m standing.Memory) {
+	if p.dev.asksToStore() {
+		m |= standing.AsksToStore
+	}
+	if p.asksToStore() && p.dev.wouldForget() {
+		m |= standing.WouldForget
+	}
+	return m
+}
+
+// awaitsStoredInformants reports whether our quorum rests on a node that would forget our generation in a restart. A node
+// that cannot store it thus holds up nobody who has quorum without that node.
+func (d *Device) awaitsStoredInformants() bool {
+	if !d.quorate || !d.asksToStore() {
+		return false
+	}
+	var forgetful nodes.Set
+	for p := range d.members() {
+		forgetful |= p.conn.node().If(p.exchange().heard.Memory&standing.WouldForget != 0)
+	}
+	votes := d.votes(^forgetful, 0)
+	if d.wouldForget() {
+		votes[0] = quorum.Unknown // Our own vote comes first.
+	}
+	return !d.quorateBy(votes)
+}
