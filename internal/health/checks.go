@@ -48,7 +48,7 @@ var checkRules = []checkRule{
 	{name: "reconnect", text: "The secret and the certificates would do for the next connection.", isBlind: lacksFacts,
 		kinds: []Kind{SecretUntried, WeakSecret, Certificate, SettingsDiffer}},
 	{name: "promise", text: "The promise holds, and this node's votes can be stored and outlast a reboot.", isBlind: lacksFacts,
-		isMoot: func(j *judge) bool { return !j.needsVotes() },
+		isMoot: func(j *judge) bool { return !j.hasOrAsksForPromise() },
 		kinds:  []Kind{NoPromise, VotesUnwritable, VotesVolatile}},
 	{name: "fail-over", text: "Quorum outlasts each loss of one node that the options allow for, and the handlers can be run.", isBlind: lacksFacts,
 		kinds: []Kind{NoQuorum, NoFailOver, BadHandler}},

@@ -37,13 +37,12 @@ type electorate struct {
 }
 
 func electorateOf(r *control.Resource, v *volume) electorate {
-	needsStore := HasPromise(v.Device)
 	voters := []voter{{name: thisNode, id: r.Opts.NodeID, isHere: true, isClient: v.client(), isGood: v.good(), primary: r.Info.Role == genl.RolePrimary,
-		cannotStore: needsStore && r.Facts.VotesUnwritable != ""}}
+		cannotStore: v.needsStore(v.client()) && r.Facts.VotesUnwritable != ""}}
 	for _, p := range v.peers {
 		f := &p.conn.Facts
 		next := voter{name: p.name(), id: p.conn.PeerNodeID, isHere: p.connected(), isClient: p.client(), isGood: p.good(), primary: p.primary(),
-			cannotStore: needsStore && f.CannotStoreVote, isWitness: p.conn.Net.Witness != "", hostsWitness: f.HostsWitness}
+			cannotStore: v.needsStore(p.client()) && f.CannotStoreVote, isWitness: p.conn.Net.Witness != "", hostsWitness: f.HostsWitness}
 		if f.TellsOfVote {
 			next.lacks = ^f.Reaches
 		}

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -66,5 +67,51 @@ func TestMayStopDoesNotVouchForAHiddenPrimary(t *testing.T) {
 		if harms := MayStop(s.Resource); len(harms) != want {
 			t.Errorf("with the flags %d of the peer in between: %v", flags, harms)
 		}
+	}
+}
+
+// Without a record, a node with a disk has to store the newest generation before a Primary goes on with its vote.
+func TestWithoutARecordOnlyDisksHaveToStore(t *testing.T) {
+	full := func(s scene) { s.Facts.VotesUnwritable = "it is full" }
+	for _, c := range []struct {
+		name   string
+		change func(scene)
+		fatal  string // The nodes whose loss would stop I/O.
+		warns  bool
+	}{
+		{"all is well", func(scene) {}, "", false},
+		{"alpha cannot store", full, "beta, gamma", true},
+		{"gamma cannot store", func(s scene) { s.gamma.Facts.CannotStoreVote = true }, "this node, beta", true},
+		{"alpha is a client", func(s scene) {
+			full(s)
+			s.disk.Disk, s.disk.Info.DiskState, s.disk.Info.IntentionalDiskless = nil, genl.Diskless, true
+		}, "", false},
+		{"gamma is a client", func(s scene) {
+			s.gamma.Facts.CannotStoreVote, s.onGamma.Info.DiskState, s.onGamma.Conf.Bitmap = true, genl.Diskless, false
+		}, "", false},
+		{"quorum is off", func(s scene) {
+			full(s)
+			s.Opts.Quorum, s.disk.Stats.Promise, s.gamma.Facts.CannotStoreVote = genl.QuorumOff, "none", true
+		}, "", false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			for _, quorum := range []int32{genl.QuorumMajority, 2} {
+				s := newScene(3)
+				s.Opts.Quorum, s.disk.Stats.Promise, s.beta.Info.Role = quorum, "drbd", genl.RolePrimary
+				s.beta.Net.WireProtocol = genl.ProtocolA // So the options ask for no record.
+				c.change(s)
+
+				if got := strings.Join(electorateOf(s.Resource, volumeOf(s.Resource, s.disk)).fatalLosses(), ", "); got != c.fatal {
+					t.Errorf("quorum %d: the fatal losses are %q, want %q", quorum, got, c.fatal)
+				}
+				if harms := MayStop(s.Resource); (len(harms) > 0) != strings.Contains(c.fatal, thisNode) {
+					t.Errorf("quorum %d: may-stop has %v", quorum, harms)
+				}
+				findings := s.judge().Findings
+				if slices.ContainsFunc(findings, func(f Finding) bool { return f.Kind == VotesUnwritable }) != c.warns {
+					t.Errorf("quorum %d: health has %+v", quorum, findings)
+				}
+			}
+		})
 	}
 }

@@ -12,8 +12,11 @@ import (
 
 // This file judges whether a resource has urbd's promise, and whether its votes are safe.
 
-// promiseOfRecord is DeviceStatistics.Promise of a volume that has a record.
-const promiseOfRecord = "urbd"
+// These are the values of DeviceStatistics.Promise for a volume whose votes are counted, with and without a record.
+const (
+	promiseOfRecord = "urbd"
+	promiseOfDRBD   = "drbd"
+)
 
 // HasPromise reports whether a volume has a record.
 func HasPromise(d *control.Device) bool { return d.Stats.Promise == promiseOfRecord }
@@ -77,9 +80,23 @@ func (j *judge) adviseTowardPromise(v *volume, f *Finding) {
 	}
 }
 
-// needsVotes reports whether the resource has any use for votes.
-func (j *judge) needsVotes() bool {
+// needsStore reports whether a node's vote helps only while its folder can be written. Under a record each node stores its
+// vote there. Without a record, each node with a disk stores the newest generation.
+func (v *volume) needsStore(isClient bool) bool {
+	return HasPromise(v.Device) || v.Stats.Promise == promiseOfDRBD && !isClient
+}
+
+// hasOrAsksForPromise reports whether a volume has the promise, or this node's options ask for it.
+func (j *judge) hasOrAsksForPromise() bool {
 	return asksForPromise(j.r) || slices.ContainsFunc(j.r.Devices, func(d control.Device) bool { return HasPromise(&d) })
+}
+
+// needsVotes reports whether the resource has any use for this node's folder of votes.
+func (j *judge) needsVotes() bool {
+	return asksForPromise(j.r) || slices.ContainsFunc(j.r.Devices, func(d control.Device) bool {
+		v := volumeOf(j.r, &d)
+		return v.needsStore(v.client())
+	})
 }
 
 // voteFolder judges the place of the votes.

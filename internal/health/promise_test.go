@@ -2,6 +2,7 @@ package health
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -23,7 +24,11 @@ func TestPromiseIsJudgedWhereItIsWanted(t *testing.T) {
 		{"a single node", func(s scene) { s.Connections = nil }, true, ""},
 		{"only a peer wants it", func(s scene) { s.Opts.Quorum, s.onBeta.Facts.WantsRecord = 2, true }, false, "the options of beta ask for"},
 		{"only the file wants it", func(s scene) { s.Opts.Quorum = 2 }, true, "its configuration asks for"},
-		{"nobody wants it, so votes do not matter", func(s scene) { s.Opts.Quorum, s.Facts.VotesVolatile = 2, "it lies on tmpfs" }, false, ""},
+		{"nobody wants it", func(s scene) { s.Opts.Quorum = 2 }, false, ""},
+		{"nobody wants it, but a reboot loses the generation", func(s scene) { s.Opts.Quorum, s.Facts.VotesVolatile = 2, "it lies on tmpfs" }, false, "it lies on tmpfs"},
+		{"quorum is off, so votes do not matter", func(s scene) {
+			s.Opts.Quorum, s.Opts.QuorumOffSet, s.disk.Stats.Promise, s.Facts.VotesVolatile = genl.QuorumOff, true, "none", "it lies on tmpfs"
+		}, false, ""},
 	} {
 		s := newScene(3)
 		s.disk.Stats.Promise, s.disk.Stats.NoRecord = "drbd", "of a reason"
@@ -31,6 +36,9 @@ func TestPromiseIsJudgedWhereItIsWanted(t *testing.T) {
 		report := Judge(s.Resource, Context{IsPromiseConfigured: func(string) bool { return c.configured }})
 		if text := fmt.Sprint(report.Findings); (report.Level == OK) != (c.says == "") || !strings.Contains(text, c.says) {
 			t.Errorf("%s: %v, %s", c.name, report.Level, text)
+		}
+		if s.Opts.Quorum == 2 && slices.ContainsFunc(report.Checks, func(c Check) bool { return c.Name == "promise" && c.Result == Passed }) {
+			t.Errorf("%s: health says that the promise holds", c.name)
 		}
 	}
 }

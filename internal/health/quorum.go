@@ -15,7 +15,7 @@ import (
 
 // cannotStore reports whether a peer has failed to store its vote, or says that it would.
 func (v *volume) cannotStore(p peer) bool {
-	return p.Facts.VoteUnstored || HasPromise(v.Device) && p.conn.Facts.CannotStoreVote
+	return p.Facts.VoteUnstored || v.needsStore(p.client()) && p.conn.Facts.CannotStoreVote
 }
 
 // nodesWithUnstoredVote names the voters that cannot store their vote.

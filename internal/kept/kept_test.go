@@ -182,7 +182,8 @@ func TestEndLeavesOnlyBlocksAndNoneToTheNextResource(t *testing.T) {
 func TestRemovedVolumeIsForgotten(t *testing.T) {
 	roots := withNeighbours(t)
 	lib := roots[VarLib]
-	for _, path := range []string{Disk.Path(lib, "r0", 1, 5), Vote.Path(lib, "r0", 1, 5), Vote.Path(lib, "r0", 1, 5) + ".seen"} {
+	for _, path := range []string{Disk.Path(lib, "r0", 1, 5), Vote.Path(lib, "r0", 1, 5), Vote.Path(lib, "r0", 1, 5) + ".seen",
+		Vote.Path(lib, "r0", 1, 5) + ".seen-generation"} {
 		put(t, path, "")
 	}
 	must(t, roots.ForgetVolumesBut("r0", []int{0}))

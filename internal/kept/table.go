@@ -39,7 +39,7 @@ const (
 var (
 	Votes        = add(Row{Root: VarLib, Pattern: "votes/NAME", AtRename: Follows, AtEnd: Removed})
 	Vote         = add(Row{Root: VarLib, Pattern: "votes/NAME/NODE.VOLUME", AtEnd: Removed})
-	_            = add(Row{Root: VarLib, Pattern: "votes/NAME/NODE.VOLUME.KEY", AtEnd: Removed}) // Sightings and spares.
+	_            = add(Row{Root: VarLib, Pattern: "votes/NAME/NODE.VOLUME.KEY", AtEnd: Removed}) // Sightings, the generation and spares.
 	Restore      = add(Row{Root: VarLib, Pattern: "restore/NAME.json", AtRename: Follows, AtEnd: Removed})
 	Verifies     = add(Row{Root: VarLib, Pattern: "verifies/NAME.json", AtRename: Follows, AtEnd: Removed})
 	Scrubs       = add(Row{Root: VarLib, Pattern: "scrub/NAME", AtRename: Follows, AtEnd: Spared})

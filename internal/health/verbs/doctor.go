@@ -255,7 +255,7 @@ func voteFindings(ofNode genl.ResourceFacts, running []control.Resource) (findin
 		wrong = append(wrong, health.OfVoteFolder(r.Name, genl.ResourceFacts{VoteFolder: ofNode.VoteFolder, VotesGone: r.Facts.VotesGone})...)
 	}
 	for _, f := range wrong {
-		findings = append(findings, machine.Finding{Check: "votes", Problem: f.Reason + " That matters for resources with 'quorum majority'.", Remedy: f.Next})
+		findings = append(findings, machine.Finding{Check: "votes", Problem: f.Reason + " That matters for resources with quorum.", Remedy: f.Next})
 	}
 	if len(findings) == 0 {
 		return []machine.Finding{machine.Fine("votes", "Votes can be stored in %s and outlast a reboot, as %s sees that folder.", ofNode.VoteFolder, seenBy)}
