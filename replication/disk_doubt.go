@@ -79,6 +79,12 @@ func (d *Device) blocksWhere(first, mask uint64, meets func(unit.Bit) bool) (tho
 
 func (p *PeerDevice) isOwed(bit unit.Bit) bool { return p.slot >= 0 && p.marks().Has(bit) }
 
+// isSureToGet reports whether a block will be copied to the peer. A bit is dropped without a copy if the stamps of the two disks
+// turn out equal, which they cannot after an attach.
+func (p *PeerDevice) isSureToGet(bit unit.Bit) bool {
+	return p.isOwed(bit) && (p.repl.IsSource() || p.dev.parting.IsOfAttach)
+}
+
 func (p *PeerDevice) takesQuestions() bool {
 	isLate := func(q *question) bool { return q.p == p && q.isEnded }
 	return p.conn.usable() && p.conn.answersQuestions() && !p.knowsRemoval && !slices.ContainsFunc(p.dev.c.questions, isLate)
@@ -101,7 +107,7 @@ func (p *PeerDevice) copiesOfTarget(doubt look.Doubt) uint64 {
 		return 0
 	}
 	return d.blocksWhere(doubt.First, doubt.Blocks, func(bit unit.Bit) bool {
-		wouldKeepOurs := func(q *PeerDevice) bool { return q != nil && !q.client() && !q.isOwed(bit) }
+		wouldKeepOurs := func(q *PeerDevice) bool { return q != nil && q != p && !q.client() && !q.isSureToGet(bit) }
 		return p.mayBeAlike(bit) && (!p.isOwed(bit) || !slices.ContainsFunc(d.peerDevices(), wouldKeepOurs))
 	})
 }

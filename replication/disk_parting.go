@@ -26,6 +26,7 @@ const (
 func (d *Device) partAtAttach() {
 	if d.parting.End(); d.store.Flags()&md.Consistent != 0 {
 		d.part(^d.c.self(), 0)
+		d.parting.IsOfAttach = true
 	}
 }
 
@@ -57,7 +58,9 @@ func (p *PeerDevice) compareAtParting() likeness {
 	ours := p.dev.parting.Moment
 	said, isHeard := p.dev.lineage.Heard(int(p.conn.peer))
 	lacksWrites := p.cacheInDoubt && ours.HasCache && ours.Writer != p.conn.node()
-	if isHeard && p.dev.parting.IsKnown() && plainGen(said.Current) == ours.Generation && said.Flags&uuid.FlagInconsistent == 0 && !lacksWrites {
+	// Our bits count from an older generation if the peer has got the name of ours without its data, as at the start of a resync.
+	wasBehind := p.gen().Bitmap != 0 && plainGen(p.gen().Bitmap) != ours.Generation
+	if isHeard && p.dev.parting.IsKnown() && plainGen(said.Current) == ours.Generation && said.Flags&uuid.FlagInconsistent == 0 && !lacksWrites && !wasBehind {
 		return wasAlike
 	}
 	return wasUnlike

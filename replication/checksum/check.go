@@ -105,7 +105,7 @@ func (g *Guard) endRead(o *op) (isWaiting bool) {
 	}
 	if o.errno == 0 && !o.isChecked {
 		o.isChecked = true
-		o.checkFirst()
+		g.checkFirst(o)
 	}
 	if q := &o.inquiry; o.errno == 0 && q.isBegun {
 		if isWaiting, hasEnded := g.inquire(o); !hasEnded {
@@ -136,7 +136,7 @@ func (g *Guard) endRead(o *op) (isWaiting bool) {
 	return false
 }
 
-func (o *op) checkFirst() {
+func (g *Guard) checkFirst(o *op) {
 	for block := o.touched.first; block < o.touched.end; block++ {
 		data, bit := o.brought(block), uint64(1)<<(block-o.touched.first)
 		switch v := o.judge(block, data); {
@@ -148,6 +148,8 @@ func (o *op) checkFirst() {
 			o.suspects = o.suspects.hull(oneBlock(block))
 		case v == isInDoubt:
 			o.doubts = o.doubts.hull(oneBlock(block))
+		case v == isVouched:
+			g.forgetRotten(oneBlock(block))
 		}
 		if data != nil && !o.whole.has(block) {
 			o.take(block*BlockBytes, data)

@@ -44,7 +44,9 @@ func (g *Guard) findRotten(block uint64, sum Sum) int {
 }
 
 func (g *Guard) forgetRotten(b blocks) {
-	g.rotten = slices.DeleteFunc(g.rotten, func(r rottenBlock) bool { return b.has(r.block) })
+	if len(g.rotten) > 0 { // Each block of each read comes here.
+		g.rotten = slices.DeleteFunc(g.rotten, func(r rottenBlock) bool { return b.has(r.block) })
+	}
 }
 
 // prospectOf says who could be asked about one block.

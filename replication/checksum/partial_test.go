@@ -61,6 +61,18 @@ func TestAWriteOfAPartHidesNoRot(t *testing.T) {
 	}
 }
 
+func TestAMismatchThatHasPassedTaintsNothing(t *testing.T) {
+	d := twoBlocks(t, inSync)
+	d.blocks[0][9]++
+	d.do(t, Read, 0, blockOf(0))
+	d.blocks[0][9]--
+	d.do(t, Read, 0, blockOf(0))
+	d.do(t, WriteZeroes, 0, sectorOf(0))
+	if r := d.do(t, Examine, 0, blockOf(0)); r != (Result{Lacks: true}) {
+		t.Fatalf("a read ends with %+v, want a block that lacks its sum", r)
+	}
+}
+
 func TestRotEndsWhenEachSectorIsWritten(t *testing.T) {
 	d := twoBlocks(t, look.Prospect{})
 	d.blocks[3*sectorBytes][9]++

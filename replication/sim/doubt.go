@@ -45,10 +45,12 @@ func (n *Node) inheritDoubt(t *replication.Transition) {
 	}
 }
 
-// reliesOnDoubtedDisk reports whether a disk is in doubt that the node of v takes for UpToDate.
+// reliesOnDoubtedDisk reports whether a disk is in doubt that the node of v takes for UpToDate. If it has none, the same
+// step has ended the connection to that disk again, and any peer may be the one.
 func (v *Volume) reliesOnDoubtedDisk() bool {
+	isGood := func(o *Node) bool { return o == v.n && v.Disk() == state.UpToDate || o != v.n && v.countsOn(o) }
+	hasNone := !slices.ContainsFunc(v.n.w.Nodes, isGood)
 	return slices.ContainsFunc(v.n.w.Nodes, func(o *Node) bool {
-		isGood := o == v.n && v.Disk() == state.UpToDate || o != v.n && v.countsOn(o)
-		return isGood && !o.volume(v.num).disk.trust.isTrusted
+		return (isGood(o) || hasNone && o != v.n) && !o.volume(v.num).disk.trust.isTrusted
 	})
 }

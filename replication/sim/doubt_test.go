@@ -177,6 +177,37 @@ func TestOlderCopyLoses(t *testing.T) {
 	})
 }
 
+// A and C have a write that B lacks, and that was never answered. C is away while A sends B its blocks.
+func TestAThirdDiskKeepsNoWriteThatTheOthersDrop(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nB)
+		s.ends(s.vol(nB).Submit(replication.OpWrite, inDoubt*unit.SectorsPerBit, unit.SectorsPerBit, false, nil), 0)
+		s.Run(pagesAreKept)
+		s.write(nB, inDoubt+1, 1) // Its flush makes the page stable.
+		write := s.vol(nB).Submit(replication.OpWrite, inDoubt*unit.SectorsPerBit, 1, false, nil)
+		has := func(n int) bool { return s.vol(n).disk.now.data[write.sector] == write.valueOf(write.sector) }
+		s.await("the write on A and C", func() bool { return has(nA) && has(nC) })
+		s.vol(nB).disk.cache, s.vol(nB).disk.flying = nil, nil
+		s.powerOff(nB)
+		s.link(nA, nC).Cut()
+		s.link(nA, nB).Reset()
+		s.cut(nB, nC)
+		s.vol(nA).sums.forget(inDoubt) // As a write of a part of a block may have it do.
+		s.start(nB)
+		s.Run(30 * Second)
+		s.healAll()
+		s.isWhole()
+		s.expect(has(nA) == has(nC), "the disks differ")
+	}, majority, volatile, allKeepSums)
+}
+
+// In this life the target of a resync gets the name of its source's generation without the data.
+func TestOlderCopyLosesUnderTheSameGeneration(t *testing.T) {
+	if l := Live(Options{Seed: 945, Checksums: true, Level: 124}); l.Fail != nil {
+		t.Error(l.Fail.What)
+	}
+}
+
 // B has a write that A has missed when they part, and the Primary answers it afterwards.
 func TestOlderCopyLosesBesideAThirdWriter(t *testing.T) {
 	play(t, 3, func(s *stage) {

@@ -85,7 +85,7 @@ func (s *storedSums) learnt(r *guardedIO, result checksum.Result) {
 		s.pages = result.Pages
 	} else {
 		s.pages &= s.pages - 1
-		s.isWoken = s.isWoken || result.Lacks
+		s.isWoken = true // A change during the round may have gone untold, so only a survey ends the work.
 	}
 	switch {
 	case s.pages != 0:

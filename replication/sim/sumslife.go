@@ -47,14 +47,19 @@ func (d *Disk) healLater(block unit.Bit) {
 func (s *storedSums) acceptLater(block unit.Bit) {
 	s.v.n.w.after(rotLasts+1, func() {
 		if s.v.sums == s && s.v.disk.ledger.refusals[block] == mayBeTainted {
-			s.lastID++
-			r := &guardedIO{ID: s.lastID, Kind: checksum.Forget, Off: block.Sector().Bytes(), Bytes: unit.BlockSize}
-			s.noteStart(r)
-			s.requests = append(s.requests, r)
-			s.guard.Start(&r.Request)
-			s.planTick()
+			s.forget(block)
 		}
 	})
+}
+
+// forget has a block lack its checksum.
+func (s *storedSums) forget(block unit.Bit) {
+	s.lastID++
+	r := &guardedIO{ID: s.lastID, Kind: checksum.Forget, Off: block.Sector().Bytes(), Bytes: unit.BlockSize}
+	s.noteStart(r)
+	s.requests = append(s.requests, r)
+	s.guard.Start(&r.Request)
+	s.planTick()
 }
 
 // someSummedBlock returns a block that must have a checksum.

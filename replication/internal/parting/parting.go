@@ -36,6 +36,8 @@ type Parting struct {
 	// HasMetWriter says that another node has been Primary since. A write of its may have reached the disk before the parting,
 	// and may have been answered afterwards without the other disk.
 	HasMetWriter bool
+	// IsOfAttach says that the parting has begun at an attach. No other disk had the stamp of ours then.
+	IsOfAttach bool
 
 	apart   nodes.Set
 	changed map[unit.Bit]*[extentBits / 64]uint64

@@ -22,8 +22,8 @@ const (
 	sickDigest     = "b708b5f8d2e126e9"
 	rotDigest      = "dac33f7dd2549248"
 	kernelsDigest  = "1ed63badb7c7c852"
-	sumsDigest     = "a76333b8de058618"
-	pairSumsDigest = "d89de0b477c39844"
+	sumsDigest     = "3693dbc2f8dcc469"
+	pairSumsDigest = "1616f33078bf03c7"
 	defaultsDigest = "f5230ece444f039b"
 )
 
