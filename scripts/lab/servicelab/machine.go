@@ -124,14 +124,27 @@ func (m *Machine) onDevices(files []string, do func(*ublk.Controller, context.Co
 	}
 }
 
-func removeGroups(top string) error {
+var (
+	unifiedMount = regexp.MustCompile(`(?m)^\S+ (\S+) cgroup2 rw`)
+	groupMount   = regexp.MustCompile(`(?m)^\S+ (\S+) cgroup2? rw`)
+)
+
+// removeGroups removes a control group with all below it. Where the hierarchies of version 1 are mounted too, systemd has
+// made a group of the same path in some of them.
+func removeGroups(top string) (err error) {
+	mounts, _ := os.ReadFile("/proc/self/mounts") // ownGroup has read it.
+	below := strings.TrimPrefix(top, string(unifiedMount.FindSubmatch(mounts)[1]))
 	var dirs []string
-	err := filepath.WalkDir(top, func(path string, d fs.DirEntry, err error) error {
-		if err == nil && d.IsDir() {
-			dirs = append(dirs, path)
-		}
-		return err
-	})
+	for _, mount := range groupMount.FindAllSubmatch(mounts, -1) {
+		err = errors.Join(err, filepath.WalkDir(filepath.Join(string(mount[1]), below), func(path string, d fs.DirEntry, err error) error {
+			if errors.Is(err, fs.ErrNotExist) {
+				return nil
+			} else if err == nil && d.IsDir() {
+				dirs = append(dirs, path)
+			}
+			return err
+		}))
+	}
 	for _, dir := range slices.Backward(dirs) {
 		err = errors.Join(err, os.Remove(dir))
 	}
@@ -142,7 +155,7 @@ func removeGroups(top string) error {
 func ownGroup(t testing.TB) string {
 	mounts, _ := os.ReadFile("/proc/self/mounts")
 	groups, _ := os.ReadFile("/proc/self/cgroup")
-	root, own := regexp.MustCompile(`(?m)^\S+ (\S+) cgroup2 rw`).FindSubmatch(mounts), regexp.MustCompile(`(?m)^0::(.*)$`).FindSubmatch(groups)
+	root, own := unifiedMount.FindSubmatch(mounts), regexp.MustCompile(`(?m)^0::(.*)$`).FindSubmatch(groups)
 	if root == nil || own == nil {
 		t.Fatal("systemd needs a control group, and no cgroup2 file system is mounted for writing")
 	}
