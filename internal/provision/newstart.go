@@ -198,7 +198,7 @@ func (p *plan) showWhatIsOff(w io.Writer) {
 	}
 	if stored := s.setup.Service; stored != nil && s.whyNotAService == "" && setup.IsIncomplete(stored.CheckCommand) {
 		fmt.Fprintf(w, "The service stays off, and its CHECK IS LEFT OUT, because a state holds no arguments that could be a password. "+
-			"'urbdadm service %s resume' starts it without a check. To start it with one, put the arguments in the place of %s:\n  %s\n",
+			"'urbdadm service %s resume' starts it without a check. To start it with one, put the real text in the place of each %s:\n  %s\n",
 			name, shell.Blank, printable(service.CommandFor(stored, name)))
 	} else if stored != nil && s.whyNotAService == "" {
 		fmt.Fprintf(w, "The service stays off until 'urbdadm service %s resume'. To change it, start it with a command like its own:\n  %s\n", name, printable(service.CommandFor(stored, name)))

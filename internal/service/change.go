@@ -79,7 +79,7 @@ func describe(out io.Writer, s *servicefile.Service) {
 		fmt.Fprintf(out, "  starts %s\n", u)
 	}
 	if s.CheckCommand != "" {
-		fmt.Fprintf(out, "  checks the service with: %s\n", strings.Replace(shell.Public(s.CheckCommand), shell.Blank, "(the rest is not shown)", 1))
+		fmt.Fprintf(out, "  checks the service with: %s\n", strings.ReplaceAll(shell.Public(s.CheckCommand), shell.Blank, "(not shown)"))
 	}
 	if s.RebootIfStuck {
 		fmt.Fprintf(out, "  is reset if the service has not stopped after %v\n", s.StopTimeout())

@@ -1,8 +1,9 @@
 // Package shell keeps the passwords in an administrator's line of the shell from other users. Handlers and the check of a
-// service are such lines. No pattern tells a password from another argument, so all but the program's name counts as secret.
+// service are such lines. No pattern tells a password from another argument, so all but the names of the program and of its variables counts as secret.
 package shell
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/urbd/urbd/internal/pattern"
@@ -20,21 +21,41 @@ func Call(line string) (args, env []string) {
 // Blank stands for what Public has left out.
 const Blank = "SECRET"
 
-// firstProgram has the name of the program as its group. It passes over assignments only if their ends are beyond doubt.
-var firstProgram = pattern.Lazy(`^(?:\w+=(?:'[^']*'|"[^"\\$\x60]*"|[\w.,:/@%+=-])* +)*([\w./+-]+)(?: |$)`)
+// assignment has the name and the value of a variable as its groups. It matches only if its end is beyond doubt.
+var assignment = pattern.Lazy(`^(\w+)=((?:'[^']*'|"[^"\\$\x60]*"|[\w.,:/@%+=-])*) +`)
 
-// Public returns what may be shown or stored of a line. That is the line if it is only the name of a program, and
-// otherwise that name and Blank.
-func Public(line string) string {
+var programName = pattern.Lazy(`^[\w./+-]+$`)
+
+// split returns the matches of assignment at the beginning of a line, and what follows them. program is empty if it is in doubt.
+func split(line string) (assignments [][]string, program, arguments string) {
 	line = strings.TrimSpace(line)
-	switch found := firstProgram().FindStringSubmatch(line); {
-	case line == "" || found != nil && found[1] == line:
-		return line
-	case found == nil:
-		return Blank
-	default:
-		return found[1] + " " + Blank
+	for found := assignment().FindStringSubmatch(line); found != nil; found = assignment().FindStringSubmatch(line) {
+		assignments, line = append(assignments, found), line[len(found[0]):]
 	}
+	if program, arguments, _ = strings.Cut(line, " "); !programName().MatchString(program) {
+		return nil, "", line
+	}
+	return assignments, program, arguments
+}
+
+// Public returns what may be shown or stored of a line: the names of its variables and of its program. Blank stands for each
+// value, and for all arguments together.
+func Public(line string) string {
+	assignments, program, arguments := split(line)
+	var words []string
+	for _, a := range assignments {
+		words = append(words, a[1]+"="+Blank)
+	}
+	if words = append(words, program); arguments != "" {
+		words = append(words, Blank)
+	}
+	return strings.TrimSpace(strings.Join(words, " "))
+}
+
+// HasBlank reports whether a line still has Blank in one of the places in which Public puts it.
+func HasBlank(line string) bool {
+	assignments, _, arguments := split(line)
+	return arguments == Blank || strings.TrimSpace(line) == Blank || slices.ContainsFunc(assignments, func(a []string) bool { return a[2] == Blank })
 }
 
 // usualSecret has the usual forms of a password. A value that begins like a path, an option or an expansion is none.

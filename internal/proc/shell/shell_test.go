@@ -13,8 +13,9 @@ func TestPublic(t *testing.T) {
 		" /usr/lib/drbd/crm-fence-peer.9.sh ": "/usr/lib/drbd/crm-fence-peer.9.sh",
 		"/usr/bin/notify hunter2":             "/usr/bin/notify SECRET",
 		"psql postgres://app:hunter2@db/shop": "psql SECRET",
-		"PGPASSWORD=hunter2 pg_isready":       "pg_isready SECRET",
-		`A='x hunter2 y' B="hunter2 z" probe`: "probe SECRET",
+		"PGPASSWORD=hunter2 pg_isready":       "PGPASSWORD=SECRET pg_isready",
+		`A='x hunter2 y' B="hunter2 z" probe`: "A=SECRET B=SECRET probe",
+		"A=hunter2 probe -p hunter2":          "A=SECRET probe SECRET",
 		`A=\"x hunter2 y\" probe`:             "SECRET",
 		`A=x\ hunter2 probe`:                  "SECRET",
 		"A=$(echo hunter2 ) probe":            "SECRET",
@@ -25,6 +26,17 @@ func TestPublic(t *testing.T) {
 	} {
 		if got := Public(line); got != want {
 			t.Errorf("%q gives %q, want %q", line, got, want)
+		}
+	}
+}
+
+func TestHasBlank(t *testing.T) {
+	for line, want := range map[string]bool{
+		"SECRET": true, "probe SECRET": true, "A=SECRET probe": true, "A=filled probe SECRET": true, "A=SECRET probe filled": true,
+		"A=filled probe filled": false, "grep SECRET file": false, "/bin/SECRET": false,
+	} {
+		if HasBlank(line) != want {
+			t.Errorf("%q does not give %v", line, want)
 		}
 	}
 }

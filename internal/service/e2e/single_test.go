@@ -73,7 +73,7 @@ func TestSingleNodeWithLUKSAndAPassword(t *testing.T) {
 		refused(t, alpha, encrypted+" "+options, reason)
 	}
 	said := alpha.Sh(withKey + " --check 'PASSWORD=hunter2 cp /proc/$$/cmdline /run/cmdline; true'")
-	expect(t, said, "opens LUKS on volume 0 with /etc/db.key", "checks the service with: cp", "No other node takes it over", "runs on alpha")
+	expect(t, said, "opens LUKS on volume 0 with /etc/db.key", "checks the service with: PASSWORD=(not shown) cp (not shown)", "No other node takes it over", "runs on alpha")
 
 	t.Log("Other users learn how the service is, and not its password.")
 	const asUser = "setpriv --reuid postgres --regid postgres --clear-groups "
@@ -94,9 +94,9 @@ func TestSingleNodeGrows(t *testing.T) {
 	all := singleNode(t, "alpha", "beta", "gamma")
 	alpha, beta := all[0], all[1]
 	all.WatchAddress(servicelab.Address)
-	alpha.Sh(withKey + " --check 'true hunter2'; echo hello >/srv/db/hello; sync /srv/db/hello; urbdadm backup db /srv/backup")
+	alpha.Sh(withKey + " --check 'PGPASSWORD=hunter2 true'; echo hello >/srv/db/hello; sync /srv/db/hello; urbdadm backup db /srv/backup")
 	alpha.Sh("urbdadm service db remove --yes; systemctl disable --now urbd@db; rm /etc/urbd.conf /dev/drbd1; dd if=/dev/zero of=/dev/sdb bs=1M count=16 conv=fsync")
-	expect(t, alpha.Sh("urbdadm init db alpha:/dev/sdb --from /srv/backup"), "CHECK IS LEFT OUT", "--key-file 0:/etc/db.key", "--check 'true SECRET'")
+	expect(t, alpha.Sh("urbdadm init db alpha:/dev/sdb --from /srv/backup"), "CHECK IS LEFT OUT", "--key-file 0:/etc/db.key", "--check 'PGPASSWORD=SECRET true'")
 	expect(t, alpha.Sh("urbdadm service db resume"), "runs on alpha")
 	alpha.CutPower()
 	alpha.Shell("rm -r /dev/mapper; chmod 644 " + servicefile.Path(db)) // A real /dev does not last, and 0.5 has left such a file.

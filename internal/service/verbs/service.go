@@ -107,8 +107,8 @@ func (c command) serviceOptions(j *service.Job, t verb.Local) (want *servicefile
 			if s.CheckCommand != "" || strings.TrimSpace(p.Value) == "" {
 				err = errors.New("it takes one command: give one such as 'pg_isready', or join several with &&")
 			}
-			if p.Value == shell.Blank || strings.HasSuffix(p.Value, " "+shell.Blank) && shell.Public(p.Value) == p.Value {
-				err = errors.New("a backup does not hold the arguments of a check: write them in the place of " + shell.Blank)
+			if shell.HasBlank(p.Value) {
+				err = errors.New("a backup does not hold the values and arguments of a check: write them in the place of " + shell.Blank)
 			}
 			s.CheckCommand = p.Value
 		case "on-diskless":
