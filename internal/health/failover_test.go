@@ -57,6 +57,17 @@ func TestVotesCountOnlyIfTheyCouldBeUsed(t *testing.T) {
 	}
 }
 
+func TestPrimaryThatCannotStoreSaysThatIOCanStop(t *testing.T) {
+	for present, want := range map[uint32]bool{2: true, 3: false} {
+		s := newScene(3)
+		s.Info.Role, s.Facts.VotesUnwritable, s.disk.Stats.Promise = genl.RolePrimary, "it is read-only", promiseOfRecord
+		s.disk.Facts.Votes, s.disk.Facts.VotesPresent = 3, present
+		if all := s.judge().Findings; len(all) == 0 || strings.Contains(all[0].Risk, "can stop at any moment") != want {
+			t.Errorf("with %d votes: %+v", present, all)
+		}
+	}
+}
+
 // The Primary may have a folder that fails, of which this node would not hear.
 func TestMayStopDoesNotVouchForAHiddenPrimary(t *testing.T) {
 	s := newScene(3)

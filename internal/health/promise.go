@@ -106,8 +106,16 @@ func (j *judge) voteFolder() {
 	}
 	for _, f := range OfVoteFolder(j.r.Name, j.r.Facts) {
 		f.Advise("On " + j.Node + ": " + f.Next)
+		// A Primary's vote counts until a store has failed, and it changes the record also for news of a node that is away.
+		if f.Kind == VotesUnwritable && j.r.Info.Role == genl.RolePrimary && slices.ContainsFunc(j.volumes, needsOwnVote) {
+			f.Risk = "Quorum needs the vote of this node, so I/O can stop at any moment, for example when a node that is away shuts down. " + f.Risk
+		}
 		j.add(f)
 	}
+}
+
+func needsOwnVote(v *volume) bool {
+	return HasPromise(v.Device) && v.Info.HasQuorum && v.Facts.VotesPresent > 0 && 2*(v.Facts.VotesPresent-1) <= v.Facts.Votes
 }
 
 // OfVoteFolder lists what is wrong with the place where this node keeps its votes.
