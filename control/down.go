@@ -77,7 +77,7 @@ func (q *request) downSteps() []downStep {
 		steps = append(steps, downStep{failed: "failed to delete volume", do: func() Result { return b.DelMinor(ofDown, d.Minor) }})
 	}
 	for _, c := range res.Connections {
-		steps = append(steps, downStep{failed: "failed to delete connection", do: func() Result { return b.DelPeer(ctx, Peer{res.Name, c.PeerNodeID}) }})
+		steps = append(steps, downStep{failed: "failed to delete connection", do: func() Result { return b.DelPeer(ofDown, Peer{res.Name, c.PeerNodeID}) }})
 	}
 	return append(steps, downStep{failed: "failed to delete resource", do: func() Result { return b.DelResource(ctx, res.Name) }})
 }

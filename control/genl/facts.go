@@ -51,6 +51,11 @@ type ResourceFacts struct {
 	StaleUsers     string `nla:"60,stale_users,max=512"`
 	ThrownOutUsers string `nla:"61,thrown_out_users,max=512"`
 
+	// RemovedBy names the peer that says that this node has been removed. RemovedCallers names the nodes that this one has
+	// told so lately.
+	RemovedBy      string `nla:"70,removed_by,max=512"`
+	RemovedCallers string `nla:"71,removed_callers,max=512"`
+
 	// For release 0.5 only: its tools go by these three, and its daemon is known by the last.
 	Examined     bool `nla:"1,examined"`
 	KeepsHistory bool `nla:"8,keeps_history"`

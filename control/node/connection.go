@@ -46,6 +46,9 @@ func (n *Node) DelPeer(ctx context.Context, p control.Peer) control.Result {
 		r.redial()
 		r.mu.Unlock()
 		r.keepPorts()
+		if !control.IsDown(ctx) {
+			r.dropRemovalByStranger()
+		}
 		return r.commitChange()
 	})
 }
@@ -76,6 +79,7 @@ func (n *Node) NewPath(ctx context.Context, p control.Peer, path control.Path) c
 		if err := n.noteNamespace(ctx, c.paths, path.MyAddr.AddrPort); err != nil {
 			return control.Fail(genl.ErrInvalidRequest, "the network namespace of the path: %v", err)
 		}
+		r.readmit(c, path)
 		r.mu.Lock()
 		c.paths = append(c.paths, path)
 		r.redial()
@@ -110,6 +114,7 @@ func (n *Node) DelPath(ctx context.Context, p control.Peer, path control.Path) c
 func (n *Node) Connect(ctx context.Context, p control.Peer, parms genl.ConnectParms) control.Result {
 	return n.changePeer(ctx, p, func(r *resource, c *connection) control.Result {
 		r.measureGrownDisks(ctx)
+		r.dropRemovalByStranger()
 		return r.commitIfSucceeded(r.connect(ctx, c, parms))
 	})
 }

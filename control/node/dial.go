@@ -96,6 +96,7 @@ func (r *resource) planFor(peer uint8) *dialPlan {
 // redial cancels the attempts whose plan has changed, so that they start again. A connection over
 // several paths is told the new paths instead. r.mu is held.
 func (r *resource) redial() {
+	r.removal.wake()
 	for peer, d := range r.dialings {
 		switch {
 		case d == nil:
@@ -112,8 +113,11 @@ func (r *resource) dial(ctx context.Context, peer uint8) (*engine.Streams, error
 	r.publish() // The events of the last connection name its path, which is about to be forgotten.
 	r.awaitKeyKeeper(peer)
 	r.pauseBeforeDial(ctx, peer)
-	for ctx.Err() == nil {
+	for r.awaitMembership(ctx, peer); ctx.Err() == nil; r.awaitMembership(ctx, peer) {
 		if s, stale, err := r.dialOnce(ctx, peer); !stale {
+			if err == nil {
+				r.changeRemovedBy(r.peerName(uint32(peer)), "")
+			}
 			return s, err
 		}
 	}
@@ -205,8 +209,11 @@ func (r *resource) dialParams(ctx context.Context, peer uint8, p *dialPlan) tcp.
 		NodeID: p.node, PeerNodeID: peer, Connections: p.connections,
 		MinVersion: 100, MaxVersion: 124, Features: wire.FeaturesOfUrbd, PrefersLevel101: r.prefersLevel101(p),
 		Sndbuf: int(net.SndbufSize), Rcvbuf: int(net.RcvbufSize),
-		Trouble: func(err error) { r.noteWhyNotConnected(peer, bind.CauseOf(err), err.Error()) },
-		Log:     r.log.With().EmbedObject(r.peerFields(uint32(peer))).Logger(),
+		Trouble: func(err error) {
+			r.noteWhyNotConnected(peer, bind.CauseOf(err), err.Error())
+			r.hearOfRemoval(r.peerName(uint32(peer)), err)
+		},
+		Log: r.log.With().EmbedObject(r.peerFields(uint32(peer))).Logger(),
 	}
 }
 
@@ -224,6 +231,7 @@ func (r *resource) keepPorts() {
 		ports = r.wantedPorts()
 	}
 	n.connector.KeepFor(r, ports)
+	r.removal.wake()
 }
 
 func (r *resource) wantedPorts() (ports []netip.AddrPort) {

@@ -56,6 +56,7 @@ func (r *resource) examine(used map[uint32]bool) control.Resource {
 	r.addSecretFacts(&out, s)
 	out.Facts.Scrubs = r.scrubFacts()
 	out.Facts.Restore = r.restoreFacts(s)
+	r.removal.addFacts(&out.Facts)
 	r.addCutVerifies(&out)
 	r.addUserFacts(&out.Facts, s)
 	if back, why := r.recoveryState(); back != nil {

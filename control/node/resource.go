@@ -68,6 +68,7 @@ type resource struct {
 	scrubs       *scrub.Keeper
 	rescued      *rescued.Saver
 	restores     *unfinished.Keeper
+	removal      removal
 
 	knownPeers  *knownpeers.Book
 	forgottenBy chan uint8 // The peers that have answered a keyNote.
@@ -160,6 +161,7 @@ func (n *Node) newResource(name string) *resource {
 	r.life, r.endLife = context.WithCancel(context.Background())
 	n.cfg.Logbook.ForgetResource(name)
 	r.loadVerifies()
+	r.loadRemoval()
 	r.openKnownPeers()
 	r.forgottenBy = make(chan uint8, maxNodes)
 	r.scrubs = scrub.NewKeeper(scrubbedResource{r}, r.home, n.learningTurn, r.log)
@@ -171,6 +173,7 @@ func (n *Node) newResource(name string) *resource {
 		r.restores.Close()
 	})
 	r.spawn(r.reconcileLoop)
+	r.spawn(r.dismissLoop)
 	return r
 }
 

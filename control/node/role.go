@@ -64,6 +64,9 @@ func (r *resource) doRoleChange(cmd *replication.Command) control.Result {
 
 // promoteCore promotes the core, and notes the new role. The caller holds roleMu.
 func (r *resource) promoteCore(to role, force bool) control.Result {
+	if err := r.refuseIfRemoved(); err != nil && !force && !r.isPrimary() {
+		return control.Fail(genl.ErrInvalidRequest, "%v", err)
+	}
 	r.pinSizes(true)
 	res := r.doRoleChange(&replication.Command{Kind: replication.CmdPrimary, Force: force, Auto: to == openedPrimary})
 	switch {

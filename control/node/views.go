@@ -52,6 +52,9 @@ func (n *Node) mendForView(name string, unreadable protocol.Place) error {
 
 func (n *Node) openView(request protocol.Request) (*views.Opened, error) {
 	r, err := n.viewedResource(request.Resource)
+	if err == nil && !request.Force {
+		err = r.refuseIfRemoved()
+	}
 	var doubted []protocol.Place
 	if err == nil && !request.Force {
 		ctx, cancel := context.WithTimeout(r.life, settlePatience)

@@ -97,6 +97,7 @@ type Result struct {
 	Kept       int   // So many states does the folder have now.
 
 	FolderID string
+	Pinned   string   // This state has writes that a forced one lacks, and is pinned for that reason.
 	Healed   bool     // The state before was damaged, and this one is whole.
 	Damaged  []string // These states of the folder are damaged.
 	Warning  string   // What has failed, although the backup is good.

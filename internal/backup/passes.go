@@ -28,7 +28,13 @@ func (o *Options) send(ctx context.Context, w writer, status folder.Status, r *R
 	if hasSecondPass {
 		first.Thaw()
 	}
-	err = o.pass(ctx, w, first, Copying, r)
+	if o.Force && status.Newest.IsAheadOf(volumesOf(first)) { // Its writes may exist nowhere else.
+		r.Pinned = status.Newest.Name()
+		_, err = o.Place.Hold(ctx, r.Pinned, folder.Pin, o.Stderr)
+	}
+	if err == nil {
+		err = o.pass(ctx, w, first, Copying, r)
+	}
 	if first.Close(); err != nil || !hasSecondPass {
 		return err
 	}
@@ -65,9 +71,7 @@ func (o *Options) pass(ctx context.Context, w writer, v view.Source, step Step, 
 	}
 	q := folder.Request{Keep: o.Keep, Force: o.Force, AnyDate: o.AnyDate, Snapshot: o.Snapshot, IsUrgent: o.IsUrgent, Origin: o.Origin, Attachments: o.Attachments, IsSecondPass: step == CatchingUp,
 		Resource: o.Resource, Node: o.Node, Time: info.Time.UTC(), Mark: info.Mark, FormerNames: kept.FormerNames(folders.VarLib, o.Resource)}
-	for _, volume := range v.Volumes() {
-		q.Volumes = append(q.Volumes, folder.Volume{Number: volume.Number(), Size: volume.Size(), Lineage: volume.Lineage()})
-	}
+	q.Volumes = volumesOf(v)
 	if err := w.Begin(ctx, q, o.progressOf(Checking)); err != nil {
 		return err
 	}
@@ -77,6 +81,13 @@ func (o *Options) pass(ctx context.Context, w writer, v view.Source, step Step, 
 		return metDamage{err}
 	}
 	return err
+}
+
+func volumesOf(v view.View) (all []folder.Volume) {
+	for _, volume := range v.Volumes() {
+		all = append(all, folder.Volume{Number: volume.Number(), Size: volume.Size(), Lineage: volume.Lineage()})
+	}
+	return all
 }
 
 func lacksChanges(v view.Volume) bool {

@@ -2,9 +2,11 @@ package health
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/urbd/urbd/internal/backup/farcopy"
+	"github.com/urbd/urbd/internal/prose"
 )
 
 // This file judges the backup that "urbdadm backup --every" repeats.
@@ -34,12 +36,41 @@ func (j *judge) backup() {
 		f.Reason = "The unit that repeats the backup does not run on this node."
 		f.Advise("Start it.", Command{j.Node, []string{"systemctl", "restart", unit}})
 		j.add(f)
+	case isBackupStranded(b) && len(j.volumes) > 0:
+		j.strandedBackup(b, f)
 	case b.Status.Error != "":
 		f.Reason, f.Doing = sentence(fmt.Sprintf("The backup to %s has failed on this node: %s", b.Folder, b.Status.Error)), "The unit tries again."
 		f.Advise("Remove that cause. The unit's log has the earlier errors.", Command{j.Node, []string{"journalctl", "-u", unit}})
 		j.add(f)
 	}
 	j.ageOfBackup(b)
+}
+
+// isBackupStranded reports whether this node has good disks and quorum, and the place refuses it for a state that is ahead.
+func isBackupStranded(b *farcopy.Backup) bool {
+	return b.IsAtWork && b.Status.Ahead != "" && b.Status.Error != "" && !b.Status.IsUnfit
+}
+
+func (j *judge) strandedBackup(b *farcopy.Backup, f Finding) {
+	f.Reason = fmt.Sprintf("The backup in %s takes no state from this node, because its state %s has writes that this node lacks.", b.Folder, b.Status.Ahead)
+	f.Risk = "What is written here is in no backup."
+	force := j.adm("backup", j.r.Name, b.Folder, "--force")
+	if away := j.volumes[0].awayDisks(); len(away) > 0 {
+		f.Advise(fmt.Sprintf("If %s is lost for good, remove it with 'urbdadm apply'. The backup then goes on by itself, and keeps that state for good. To go on before that, run '%s'.",
+			prose.List(away, "or"), strings.Join(force.Args, " ")))
+	} else {
+		f.Advise("Let the backup go on from the data of this node. That state is pinned, and stays.", force)
+	}
+	j.add(f)
+}
+
+// backupBeforeForce returns what has to follow any advice to force this node, with a space before it, or "".
+func (j *judge) backupBeforeForce() string {
+	if j.Backup == nil || j.Backup.Status.Ahead == "" {
+		return ""
+	}
+	return fmt.Sprintf(" The backup has a NEWER STATE than the disk of this node. To go on from that, run 'urbdadm restore %s %s --state %s' after the promotion.",
+		j.Backup.Folder, j.r.Name, j.Backup.Status.Ahead)
 }
 
 func (j *judge) ageOfBackup(b *farcopy.Backup) {
@@ -67,6 +98,9 @@ func (j *judge) ageOfBackup(b *farcopy.Backup) {
 	f := Finding{Kind: BackupOld, Level: Warning, Reason: fmt.Sprintf("%s One is due every %s.", text, b.PeriodText()),
 		Doing: "A node with good disks and quorum sends the next state as soon as it can.", Risk: "What has been written since is lost if all disks are.",
 		causes: []cause{ofKind(NoQuorum, NoGoodData)}}
+	if isBackupStranded(b) {
+		f.causes = append(f.causes, ofKind(BackupFails))
+	}
 	f.Advise("A first backup takes its time, and so does one while applications write more than the link carries. Otherwise a node has an error.",
 		j.adm("health", "--all-nodes", j.r.Name))
 	j.add(f)

@@ -45,3 +45,14 @@ func TestBackupIsJudged(t *testing.T) {
 		}
 	}
 }
+
+// The backup has a state that this node lacks, and no node that has those writes is left.
+func TestStrandedBackupNamesOneCommand(t *testing.T) {
+	b := &farcopy.Backup{Folder: "far:/b", Seconds: 30, IsAtWork: true, Status: farcopy.Status{Ahead: "T-7", Error: "refused"}}
+	s := newScene(3)
+	s.disk.Stats.Promise = promiseOfRecord
+	all := Judge(s.Resource, Context{Node: "alpha", Now: time.Unix(1e9, 0), Backup: b}).Findings
+	if len(all) != 1 || !strings.HasSuffix(all[0].Next, "Run on alpha: urbdadm backup r0 far:/b --force") {
+		t.Errorf("the findings are %+v", all)
+	}
+}

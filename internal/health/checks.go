@@ -35,7 +35,7 @@ var checkRules = []checkRule{
 	{name: "service", text: "The daemon answers, and no I/O waits or fails.", isBlind: lacksFacts,
 		kinds: []Kind{NotUp, Unresponsive, Suspended, IOFails, WritesLost, IOWaits, ReplacedPrimary, NoPrimary, RestoreUnfinished}},
 	{name: "nodes", text: "Every peer is connected, over all paths that are meant to be in use.",
-		kinds: []Kind{NotConnected, NoBitmapSlot, SplitBrain, PathDown}},
+		kinds: []Kind{NotConnected, NoBitmapSlot, SplitBrain, PathDown, RemovedNode}},
 	{name: "disks", text: "Every disk is attached and UpToDate.",
 		kinds: []Kind{NoGoodData, NoDisk, OldData, PeerNoDisk, PeerOldData, Resync, ResyncPaused, ResyncStalled}},
 	{name: "verify", text: "No verify or scrub has found a difference, and no verify was cut short.", isBlind: lacksFacts,

@@ -68,6 +68,7 @@ const (
 	BackupOld   Kind = "backup-old"
 
 	RestoreUnfinished Kind = "restore-unfinished"
+	RemovedNode       Kind = "removed-node"
 )
 
 // A Finding is one cause of trouble. Its texts are full sentences.

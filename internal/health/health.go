@@ -158,6 +158,7 @@ func Judge(r *control.Resource, in Context) Report {
 	j.backup()
 	j.damagedFiles()
 	j.logged()
+	j.removedNodes()
 	j.report.Findings = append([]Finding{}, onlyCauses(j.report.Findings)...)
 	slices.SortStableFunc(j.report.Findings, func(a, b Finding) int { return cmp.Compare(b.Level, a.Level) })
 	if len(j.report.Findings) > 0 {

@@ -29,8 +29,8 @@ func (j *judge) adviseForcedTakeOver(f *Finding, lost string) bool {
 		return false
 	}
 	f.Reason += " No node in reach is Primary now, and this one cannot know whether " + lost + " goes on alone."
-	f.Next = fmt.Sprintf("Taking over is not safe while %[1]s may still write. Only when you know that it is off, run 'urbdadm primary --force %s' on %s. To find out: %s",
-		lost, j.r.Name, j.Node, cmp.Or(f.Next, "look at "+lost+"."))
+	f.Next = fmt.Sprintf("Taking over is not safe while %[1]s may still write. Only when you know that it is off, run 'urbdadm primary --force %s' on %s.%s To find out: %s",
+		lost, j.r.Name, j.Node, j.backupBeforeForce(), cmp.Or(f.Next, "look at "+lost+"."))
 	f.Kind = NoPrimary
 	j.symptom(NotConnected, Warning)
 	return true

@@ -168,7 +168,7 @@ func (j *judge) forcingTheService(status *servicefile.Status) string {
 	}
 	names := prose.List(away, "and")
 	return fmt.Sprintf("If you cannot get %s back, make sure that the power is off there, and run 'urbdadm primary --force %s' on %s. "+
-		"The service then starts here. That gives up whatever was written without this node.", names, j.r.Name, j.Node)
+		"The service then starts here. That gives up whatever was written without this node.%s", names, j.r.Name, j.Node, j.backupBeforeForce())
 }
 
 // MayStop returns what stopping this node would cost the service, and what is worth knowing. s may be nil.

@@ -61,6 +61,7 @@ var remedies = map[state.Cause]remedy{
 	state.CauseUnknownToPeer:       {"If this machine has been retired, leave it so. If it is new or has lost /var/lib/urbd, PEER has to accept it.", askPeer},
 	state.CauseWitnessRefuses:      {"Read the log of the witness. If it has lost its folder or the token, get a new token there with 'urbd witness token SITE', and run here: urbdadm apply RESOURCE --witness HOST:PORT --token TOKEN", nil},
 	state.CauseWitnessSilent:       {"Check that the witness runs, and that 'urbd witness list' there names the address and port of this node. 'urbd witness call SITE HOST:PORT ...' sets them.", nil},
+	state.CauseRemoved:             {"PEER has gone on without this node.", []string{"HERE urbdadm health RESOURCE"}},
 	state.CauseOwnDiskTooSmall:     {"Grow the disk on this node, or replace it by a larger one.", adjustBoth},
 	state.CausePeerDiskTooSmall:    largerPeerDisk,
 	state.CausePeerDeviceSmaller:   largerPeerDisk,

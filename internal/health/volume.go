@@ -291,7 +291,8 @@ func (j *judge) noGoodData(v *volume) {
 	}
 	f.effect = f.Reason
 	f.causes = []cause{replacement, ofKind(Resync, ResyncPaused, ResyncStalled).of(v), ofKind(NoDisk).of(v), absence.about(v.awayDisks()...), ofKind(PeerNoDisk).of(v)}
-	lastResort := fmt.Sprintf("Only if the disk with the last writes is lost for good, run 'urbdadm primary --force %s' on the node with the best data: newer writes are then given up.", v.resource)
+	lastResort := fmt.Sprintf("Only if the disk with the last writes is lost for good, run 'urbdadm primary --force %s' on the node with the best data: newer writes are then given up.", v.resource) +
+		j.backupBeforeForce()
 	switch withData := v.names(peer.hasData); {
 	case v.blank() && len(withData) > 0:
 		f.Advise(fmt.Sprintf("%s has data.", withData[0]), j.askOn(withData[0]))

@@ -53,6 +53,8 @@ var (
 	History      = add(Row{Root: VarLib, Pattern: "service-history/NAME.json", AtRename: Follows, AtEnd: Removed})
 	Names        = add(Row{Root: VarLib, Pattern: "names/NAME.json", AtRename: Follows, AtEnd: Removed})
 	Peers        = add(Row{Root: VarLib, Pattern: "peers/NAME.json", AtRename: Follows, AtEnd: Removed})
+	RemovedNodes = add(Row{Root: VarLib, Pattern: "removed/NAME.json", AtRename: Follows, AtEnd: Removed})
+	RemovedBy    = add(Row{Root: VarLib, Pattern: "removed-by/NAME.json", AtRename: Follows, AtEnd: Removed})
 	Disk         = add(Row{Root: VarLib, Pattern: "disks/NAME.NODE.VOLUME", AtRename: Follows, AtEnd: Removed})
 	DiskSize     = add(Row{Root: VarLib, Pattern: "drbd-minor-MINOR.lkbd", AtEnd: Removed})
 	Renaming     = add(Row{Root: VarLib, Pattern: "renames/NAME"}) // It is a link to the new name. See rule 2.

@@ -166,7 +166,7 @@ func (c *change) doStep(s reshape.Step, stage reshape.Stage, text string) (err e
 			_, err = p.do(stepEnrol, changeRequest{})
 		}
 		if err == nil {
-			_, err = p.do(stepWrite, changeRequest{Text: []byte(text)})
+			_, err = p.do(stepWrite, changeRequest{Text: []byte(text), Removed: c.removedUnaware(stage)})
 		}
 	case reshape.Adjust:
 		q := changeRequest{SkipDisk: s.SkipDisk, WaivesRedundancy: s.WaivesRedundancy}

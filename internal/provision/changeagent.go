@@ -61,7 +61,9 @@ func (a *agent) doChange(s step, q *changeRequest, r *changeReply) (err error) {
 	case stepPart:
 		err = a.partFromWitness()
 	case stepWrite:
-		err = a.writeText(q.Text)
+		if err = a.noteRemoved(q.Removed); err == nil {
+			err = a.writeText(q.Text)
+		}
 	case stepAdjust:
 		if q.NewClient != "" {
 			err = a.addClient(q.NewClient)

@@ -43,6 +43,8 @@ type changeRequest struct {
 	NewClient        string `json:",omitzero"` // stepAdjust: the node that joins a rescue without its disk
 	Leaves           bool   `json:",omitzero"` // stepRemove: the other nodes go on without this one.
 
+	Removed []string `json:",omitempty"` // stepWrite: these nodes leave the file, and cannot be told.
+
 	Newcomer uint32 `json:",omitzero"` // stepAccept: its node-id
 
 	Sums *sumsWish `json:",omitempty"` // stepPrepare: nil for a disk without checksums

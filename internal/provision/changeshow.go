@@ -109,11 +109,7 @@ func (c *change) stageText(s reshape.Stage) string {
 
 func (c *change) details(s reshape.Stage) (lines []string) {
 	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
-	for _, name := range s.Dropped {
-		if c.find(name).session == nil {
-			add("%s cannot be reached. If it comes back, run 'urbdadm destroy %s' there, which cleans only that node.", name, c.resource)
-		}
-	}
+	lines = c.describeUnaware(s)
 	switch s.Change {
 	case reshape.Settle:
 		return lines

@@ -58,6 +58,7 @@ const (
 	CauseWitnessSilent       Cause = 55 // A witness that this node cannot dial has not called.
 	CauseStranger            Cause = 56 // The peer does not prove the key that this node remembers for it.
 	CauseUnknownToPeer       Cause = 57 // The peer remembers another key for this node.
+	CauseRemoved             Cause = 58 // The peer says that this node has been removed from the resource.
 )
 
 // Something has failed. IsFault knows the first and the last of these.

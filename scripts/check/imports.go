@@ -79,6 +79,7 @@ var rules = []rule{
 	{dir: "internal/remote", allow: []string{"internal/cli/..."}},
 	{dir: "internal/ondisk/votes", allow: []string{unix}},
 	{dir: "internal/ondisk/knownpeers"},
+	{dir: "internal/ondisk/removed"},
 	{dir: "internal/ondisk/knowndisks", allow: []string{"replication/actlog", "replication/checksum", "replication/md/...", unix}},
 
 	// What the daemon and the tools say to each other.

@@ -63,7 +63,11 @@ func (c *Connector) Dial(ctx context.Context, p Params) (*Result, error) {
 		last = err.Error()
 		p.trouble(err)
 		p.Log.WithLevel(level).EmbedObject(logbook.Shown).Err(err).Msg("connection attempt failed, trying again")
-		_ = pause.For(ctx, min(retryAfter, p.ConnectInt))
+		wait := min(retryAfter, p.ConnectInt)
+		if err == ErrRemoved { // That may go on for months.
+			wait = p.ConnectInt
+		}
+		_ = pause.For(ctx, wait)
 	}
 }
 
@@ -235,7 +239,9 @@ func (a *attempt) usable() ([]route.Path, error) {
 
 // try connects once and then waits for the peer, until turn ends.
 func (a *attempt) try(ctx, turn context.Context, paths []route.Path) bool {
-	a.connect(turn, paths)
+	if !a.awaitsCall() {
+		a.connect(turn, paths)
+	}
 	if a.established(ctx) {
 		return true
 	}

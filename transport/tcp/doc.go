@@ -17,7 +17,7 @@
 // address; who may connect is decided by source address, or by node-id where that
 // does not tell (shared.go). A peer behind address translation may call from anywhere,
 // if it proves the secret (caller.go). Of several paths the first that answers carries both
-// streams (paths.go).
+// streams (paths.go). A node that was removed gets a handshake that says so (dismiss.go).
 //
 // Everything here runs in ordinary goroutines: one per listener, one per connect,
 // and the caller's own per Dial.

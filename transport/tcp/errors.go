@@ -15,6 +15,7 @@ var (
 	ErrTLSHandshake   = errors.New("the handshake with certificates has failed")
 	ErrAuthentication = errors.New("the nodes do not have the same secret")
 	ErrStranger       = errors.New("the peer is not the machine that this node remembers")
+	ErrRemoved        = errors.New("the peer says that this node has been removed from the resource")
 	ErrUnknownToPeer  = errors.New("the peer remembers another key for this node")
 )
 

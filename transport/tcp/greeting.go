@@ -130,7 +130,11 @@ func (a *attempt) receiveFeatures(ctx context.Context) (*wire.Features, error) {
 
 // exchangeHellos returns the peer's P_HELLO, unless its release does not work beside ours.
 func (a *attempt) exchangeHellos(ctx context.Context) (wire.Hello, error) {
-	if err := a.send(ctx, wire.Level{}, wire.Hello{Release: release.Current, Options: a.options(), Proof: a.proof()}.Packet()); err != nil {
+	ours := wire.Hello{Release: release.Current, Options: a.options(), Proof: a.proof()}
+	if a.p.dismisses {
+		ours.Options |= wire.Dismisses
+	}
+	if err := a.send(ctx, wire.Level{}, ours.Packet()); err != nil {
 		return wire.Hello{}, err
 	}
 	h, err := a.header(ctx, wire.Level{})

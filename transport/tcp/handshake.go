@@ -66,6 +66,9 @@ func (a *attempt) handshake(ctx context.Context) (*Result, error) {
 	case a.p.Secret != "" && !a.p.AnySecret && !a.p.ExcusesSecret:
 		err = errSecretUnproved
 	}
+	if err == nil && theirs.Mark == wire.MarkOfUrbd && theirs.Options&wire.Dismisses != 0 {
+		err = ErrRemoved
+	}
 	if err == nil {
 		err = a.remember(shown)
 	}

@@ -69,6 +69,7 @@ type Params struct {
 
 	opening [wire.FirstHeaderLen]byte // Only Await sets it.
 
+	dismisses    bool // Only Dismiss sets it.
 	listensFirst bool // The peer of the last attempt speaks without waiting for us (greeting.go).
 }
 

@@ -56,6 +56,9 @@ const (
 	// Pair says that the resource is a plain pair that is held back. If both say so, they speak level 101.
 	Pair Options = 1 << 29
 
+	// Dismisses says that the receiver has been removed from the resource. No connection follows. Only P_HELLO has it.
+	Dismisses Options = 1 << 30
+
 	allOptions = DoubtsCaller | BareSecret | Encrypts | Renewal | Renewable | Pair
 )
 

@@ -24,6 +24,7 @@ var causes = []struct {
 	{tcp.ErrAuthentication, state.CauseAuthentication},
 	{tcp.ErrStranger, state.CauseStranger},
 	{tcp.ErrUnknownToPeer, state.CauseUnknownToPeer},
+	{tcp.ErrRemoved, state.CauseRemoved},
 	{unix.EBADMSG, state.CauseDamagedPacket}, // The kernel's TLS says so of a record that it cannot decrypt.
 	{unix.ECONNRESET, state.CausePeerCloses},
 	{unix.EPIPE, state.CausePeerCloses},

@@ -134,6 +134,9 @@ type Status struct {
 	Newest time.Time `json:"newest,omitzero"`
 	Sender string    `json:"sender,omitempty"` // The node that has sent last.
 
+	// Ahead names the newest state if that has writes which this node lacks, and has not been given up.
+	Ahead string `json:"ahead,omitempty"`
+
 	Owed    int64 `json:"owed,omitempty"`    // The number of the first state by a new schedule, until that is stored.
 	Damaged int   `json:"damaged,omitempty"` // So many states of the folder cannot be restored.
 	IsBusy  bool  `json:"busy,omitempty"`    // Some node has the folder.

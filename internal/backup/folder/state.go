@@ -138,7 +138,7 @@ func (s *Source) follows(newest *State) error {
 		isShared = true
 		switch v.Lineage.To(stored.Lineage) {
 		case view.Precedes:
-			return fmt.Errorf("%w: volume %d is of an earlier generation than in %s. Run the backup on a node that has the current data", ErrOlder, v.Number, newest.Name())
+			return fmt.Errorf("%w: volume %d is of an earlier generation than in %s. Run the backup on a node that has the current data. If none has them any more, add --force", ErrOlder, v.Number, newest.Name())
 		case view.Diverges:
 			return fmt.Errorf("%w: volume %d and its copy in %s have gone different ways, as in a split brain. %s", ErrForeign, v.Number, newest.Name(), wayOut)
 		case view.Unrelated:

@@ -274,10 +274,10 @@ func (w *Writer) beginSecondPass(q Request) error {
 	return nil
 }
 
-func (w *Writer) admit(q *Request) error { return q.Admit(w.catalog.Resource, w.catalog.newest()) }
+func (w *Writer) admit(q *Request) error { return q.Admit(w.catalog.Resource, w.catalog.States) }
 
-// Admit returns nil if a place may take the state. resource is the one that the place has, or "", and newest may be nil.
-func (q *Request) Admit(resource string, newest *State) error {
+// Admit returns nil if a place may take the state. resource is the one that the place has, or "". The newest of its states is last.
+func (q *Request) Admit(resource string, states []State) error {
 	if err := q.Check(); err != nil {
 		return err
 	}
@@ -294,7 +294,15 @@ func (q *Request) Admit(resource string, newest *State) error {
 		return nil
 	case resource != "" && resource != q.Resource && !slices.Contains(q.FormerNames, resource):
 		return fmt.Errorf("%w: it has the resource %q. Choose another folder, or add --force if the resource has been renamed", ErrForeign, resource)
-	case newest == nil || newest.Name() == q.Origin:
+	case len(states) == 0:
+		return nil
+	}
+	if err := RefuseGivenUp(states, q.Volumes); err != nil {
+		return err
+	}
+	newest := &states[len(states)-1]
+	switch {
+	case newest.Name() == q.Origin, newest.IsGivenUp() && newest.IsAheadOf(q.Volumes):
 		return nil
 	case q.AnyDate:
 		return (&Source{Time: newest.Time, Volumes: q.Volumes}).follows(newest)

@@ -68,12 +68,20 @@ func (k *kin) learn(r *control.Resource, now time.Time) {
 	k.volumes, k.origin = volumes, originOf(r)
 }
 
-// claims returns nil if a state is of this resource's data, or they have started anew from it.
+// present returns the volumes with their generations, in any order.
+func (k *kin) present() (all []folder.Volume) {
+	for number, g := range k.volumes {
+		all = append(all, folder.Volume{Number: number, Lineage: g.Lineage})
+	}
+	return all
+}
+
+// claims returns nil if a state is of this resource's data, or they have started anew from it, or have given it up.
 func (k *kin) claims(s *folder.State) error {
 	if !backup.IsNameOf(k.resource, s.Resource) {
 		return fmt.Errorf("%w: it has the backup of %q. Choose another folder", backup.ErrForeign, s.Resource)
 	}
-	if s.Name() == k.origin {
+	if s.Name() == k.origin || s.IsGivenUp() && s.IsAheadOf(k.present()) {
 		return nil
 	}
 	isRelated, isRefuted := false, false

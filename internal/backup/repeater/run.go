@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"io"
+	"slices"
 	"sync"
 	"time"
 
@@ -13,6 +15,8 @@ import (
 	"github.com/urbd/urbd/internal/backup"
 	"github.com/urbd/urbd/internal/backup/farcopy"
 	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/ondisk/removed"
 	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/internal/service/promoter"
 	"github.com/urbd/urbd/internal/service/servicefile"
@@ -38,6 +42,8 @@ type surroundings struct {
 	send     func(ctx context.Context, folderID string, rule *folder.Keep, progress func(backup.Step, int64, int64)) (backup.Result, error)
 	tend     func(context.Context) error
 	tell     func(farcopy.Status) error
+	removed  func() []removed.Node // The nodes that were removed in their absence.
+	giveUp   func(ctx context.Context, state string) error
 }
 
 // runner keeps the schedule of one resource.
@@ -90,6 +96,14 @@ func Run(ctx context.Context, b *farcopy.Backup, o backup.Options, attachments f
 		},
 		tend: func(ctx context.Context) error { return tend(ctx, o.Place) },
 		tell: func(s farcopy.Status) error { return farcopy.WriteStatus(o.Resource, s) },
+		removed: func() []removed.Node {
+			nodes, _ := removed.Nodes(kept.NewHome(kept.Usual(), o.Resource)) // The daemon tells of a file that cannot be read.
+			return nodes
+		},
+		giveUp: func(ctx context.Context, state string) error {
+			_, err := o.Place.Hold(ctx, state, folder.GivenUp, io.Discard)
+			return err
+		},
 	}
 	r := newRunner(world, o.Resource, o.Node, b, log)
 	r.rule = o.Keep
@@ -138,6 +152,9 @@ func (r *runner) step(ctx context.Context) time.Duration {
 	resource := r.resource()
 	self := standingOf(resource)
 	r.look(ctx, resource)
+	if r.lookErr == nil && self.isFit && !isDiskless(resource) && r.isAheadByRemovedNode(resource) {
+		r.giveUpNewest(ctx, resource)
+	}
 	if ctx.Err() != nil { // The unit is being stopped, which is no error.
 		return 0
 	}
@@ -162,6 +179,26 @@ func (r *runner) step(ctx context.Context) time.Duration {
 		r.round, r.tended = r.startReadBack(ctx), now
 	}
 	return wait
+}
+
+// isAheadByRemovedNode reports whether the newest state has writes that no member can have any more. While its sender is
+// configured it may come back, and then its data may be the ones that count.
+func (r *runner) isAheadByRemovedNode(resource *control.Resource) bool {
+	s := r.seen.ahead
+	return s != nil &&
+		!slices.ContainsFunc(resource.Connections, func(c control.Connection) bool { return isSameHost(c.Net.Name, s.Node) }) &&
+		slices.ContainsFunc(r.removed(), func(n removed.Node) bool { return isSameHost(n.Name, s.Node) })
+}
+
+// giveUpNewest lets the backup go on behind the state that is ahead.
+func (r *runner) giveUpNewest(ctx context.Context, resource *control.Resource) {
+	s := r.seen.ahead
+	_, r.lookErr = within(ctx, r.isLooking, func(ctx context.Context) (folder.Listing, error) { return folder.Listing{}, r.giveUp(ctx, s.Name()) })
+	if r.lookErr == nil {
+		r.log.Warn().Str("state", s.Name()).Str("sender", s.Node).Msg("a state of a removed node has writes that the cluster lacks: it stays for good, and the backup goes on")
+		r.sendErr, r.turn.failures, r.restsUntil = nil, 0, time.Time{}
+		r.look(ctx, resource)
+	}
 }
 
 // look sets seen and lookErr. It looks again after a backup of this node, so nothing counts but what the folder shows.
@@ -218,6 +255,9 @@ func (r *runner) publishSight(self standing) {
 		}
 		s.Error, s.IsUnfit, s.IsBusy, s.Damaged = text, !self.isFit, r.seen.isBusy, r.seen.damaged
 		s.Looked, s.State, s.Newest, s.Sender = r.looked, r.seen.state, r.seen.newest, r.seen.sender
+		if s.Ahead = ""; r.seen.ahead != nil {
+			s.Ahead = r.seen.ahead.Name()
+		}
 		if s.State >= s.Owed {
 			s.Owed = 0
 		}

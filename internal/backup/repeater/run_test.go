@@ -18,6 +18,7 @@ import (
 	"github.com/urbd/urbd/internal/backup"
 	"github.com/urbd/urbd/internal/backup/farcopy"
 	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/ondisk/removed"
 	"github.com/urbd/urbd/internal/view"
 )
 
@@ -94,8 +95,9 @@ func (s *stage) surroundingsOf(a *actor) surroundings {
 		send: func(ctx context.Context, _ string, _ *folder.Keep, _ func(backup.Step, int64, int64)) (backup.Result, error) {
 			return s.send(ctx, a)
 		},
-		tend: func(context.Context) error { s.change(func() { s.tends++ }); return nil },
-		tell: func(status farcopy.Status) error { s.change(func() { a.status = status }); return nil },
+		removed: func() []removed.Node { return nil },
+		tend:    func(context.Context) error { s.change(func() { s.tends++ }); return nil },
+		tell:    func(status farcopy.Status) error { s.change(func() { a.status = status }); return nil },
 	}
 }
 

@@ -23,7 +23,7 @@ func standingOf(r *control.Resource) (s standing) {
 	if r == nil {
 		return s
 	}
-	s.isFit = !slices.ContainsFunc(r.Devices, func(d control.Device) bool { return d.Info.DiskState != genl.UpToDate || !d.Info.HasQuorum })
+	s.isFit = r.Facts.RemovedBy == "" && !slices.ContainsFunc(r.Devices, func(d control.Device) bool { return d.Info.DiskState != genl.UpToDate || !d.Info.HasQuorum })
 	isPrimary := r.Info.Role == genl.RolePrimary
 	for _, c := range r.Connections {
 		lacksDisk := slices.ContainsFunc(c.PeerDevices, func(p control.PeerDevice) bool { return p.Info.DiskState != genl.UpToDate })
@@ -96,7 +96,7 @@ func (t *turn) failed(othersAreBetter bool) time.Duration {
 func (t *turn) decide(now time.Time, folder sight, self standing) time.Duration {
 	isSender := isSameHost(folder.sender, t.node)
 	age, pause := now.Sub(folder.newest), t.pauseAfter(folder)
-	if isDue := age >= t.period || folder.isOwed; !isDue || !self.isFit {
+	if isDue := age >= t.period || folder.isOwed; !isDue || !self.isFit || folder.isBarred {
 		t.forget()
 		if isSender && !isDue {
 			return min(t.period-age, longestPause)

@@ -26,7 +26,10 @@ type sight struct {
 	isOwed  bool // A state is due at once, however young the newest is.
 	damaged int  // So many states cannot be restored.
 	rule    folder.Keep
-	fault   error // What is wrong with the folder, or nil.
+	ahead   *folder.State // It is as farcopy.Status.Ahead, or nil.
+	fault   error         // What is wrong with the folder, or nil.
+
+	isBarred bool // The folder refuses this node's data for good. An attempt would only keep the cluster from the folder.
 }
 
 // watch is what one node has seen of the folder.
@@ -67,6 +70,13 @@ func (w *watch) see(l *folder.Listing, began time.Time, now moment) (s sight) {
 	}
 	if newest.Number == 0 {
 		return s
+	}
+	if s.fault = folder.RefuseGivenUp(l.States, w.own.present()); s.fault != nil {
+		s.isBarred = true
+		return s
+	}
+	if s.isOwed = newest.IsGivenUp(); !s.isOwed && newest.IsAheadOf(w.own.present()) {
+		s.ahead = &newest
 	}
 	if s.fault = w.own.claims(&newest); s.fault != nil {
 		return s

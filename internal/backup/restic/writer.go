@@ -95,7 +95,7 @@ func (w *Writer) admit(q folder.Request) error {
 		}
 	}
 	if newest := w.catalog.newest(); newest != nil {
-		return q.Admit(newest.Resource, &newest.State)
+		return q.Admit(newest.Resource, w.catalog.listing().States)
 	}
 	return q.Admit("", nil)
 }

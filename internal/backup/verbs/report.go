@@ -34,6 +34,9 @@ func (c command) printBackup(o backup.Options, r backup.Result) {
 	if r.Warning != "" {
 		terminal.Labelled(c.Err, "warning", r.Warning+".")
 	}
+	if r.Pinned != "" {
+		fmt.Fprintf(c.Out, "The state %s has writes that these data lack. It is pinned, and stays until 'urbdadm backup --unpin'.\n", r.Pinned)
+	}
 	if r.Healed {
 		fmt.Fprintf(c.Err, "The state before was damaged, and this one is whole again. Check the disk of %s.\n", o.Place)
 	}
@@ -100,6 +103,8 @@ func notesOn(s folder.State) string {
 			notes = append(notes, "snapshot "+name)
 		} else if holder == folder.Pin {
 			notes = append(notes, "pinned")
+		} else if holder == folder.GivenUp {
+			notes = append(notes, "pinned, with writes of a removed node that later states lack")
 		} else {
 			notes = append(notes, "held by "+holder)
 		}

@@ -41,6 +41,9 @@ func wantsRecord(r *control.Resource) bool {
 
 // Unfit says why a resource cannot have a service, and what to do. It returns "" if it can.
 func Unfit(r *control.Resource) string {
+	if by := r.Facts.RemovedBy; by != "" {
+		return fmt.Sprintf("this node has been removed from %s, and %s may run the service. 'urbdadm health %[1]s' says what to do", r.Name, by)
+	}
 	if last := r.Restore(); last.IsUnfinished() {
 		return last.Refusal(r.Name)
 	}

@@ -143,6 +143,9 @@ func (p *promoter) step() {
 	if r != nil {
 		f.Resource = factsOf(r, askedAt)
 		f.Resource.IsFit = obstacle == "" && IsCandidate(r, s) && !p.standing.barsStart()
+		if r.Facts.RemovedBy != "" { // Without a record, quorum would not stop a service that runs.
+			f.Wish = rules.Leave
+		}
 	}
 	f.Now = servicefile.Now()
 	d := p.machine.Step(&f)

@@ -63,6 +63,10 @@ var jobs = []job{
 		commands: []string{"go test -count=1 -v -timeout 20m -run ^TestManual_NewStartOfAService$ ./internal/provision/e2e -new-start"},
 	},
 	{
+		name: "removed-nodes", about: "a forced server goes on with new nodes and with its backup, and the two nodes that it has removed come back",
+		commands: []string{"go test -count=1 -v -timeout 10m -run TestRemovedNodesComeBack ./internal/backup/farcopy/e2e -way-back"},
+	},
+	{
 		name: "forced-service", about: "a service runs on a server that was forced beside a lost witness, and on a single node that grows into a cluster",
 		commands: []string{"go test -count=1 -v -timeout 10m -run TestForced|TestSingleNode ./internal/service/e2e -way-back"},
 	},

@@ -1,0 +1,50 @@
+package backup
+
+import (
+	"errors"
+	"io"
+	"slices"
+	"testing"
+
+	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/view"
+)
+
+// A node was forced on an older disk. It may have begun a generation of its own since.
+func TestBackupGoesOnBehindAStateThatIsAhead(t *testing.T) {
+	onlyNewest := keep(Keep{Last: 1})
+	for _, forced := range []view.Lineage{{Current: 8}, {Current: 12, Ancestors: []uint64{8}}} {
+		for _, holder := range []string{folder.GivenUp, folder.Pin} {
+			nearAndFar(t, func(t *testing.T, p Place) {
+				lost, last := newNode(mib), newNode(mib)
+				lost.lineage, last.lineage = view.Lineage{Current: 10, Ancestors: []uint64{8}}, forced
+				lost.write(0, 0, 9)
+				ahead, stored := lost.backUp(t, p), lost.snapshot()
+				last.crash() // Its views have other marks.
+				last.now = lost.now
+				last.write(0, 20, 3)
+				if holder == folder.GivenUp {
+					_, err := p.Hold(t.Context(), ahead.Name, holder, io.Discard)
+					must(t, err)
+				} else if r := last.backUp(t, p, func(o *Options) { o.Force = true }); r.Pinned != ahead.Name {
+					t.Errorf("--force has pinned %q", r.Pinned)
+				}
+				for range 2 {
+					// The removed node is refused also before the first new state, and where it follows that by its generation.
+					if lost.now = last.now; holder == folder.GivenUp {
+						if _, err := lost.try(p); !errors.Is(err, ErrForeign) {
+							t.Errorf("the removed node gets %v", err)
+						}
+					}
+					last.backUp(t, p, onlyNewest)
+				}
+				expectState(t, p, "", last.snapshot())
+				expectState(t, p, ahead.Name, stored)
+				l, err := p.List(t.Context(), io.Discard)
+				if must(t, err); len(l.States) != 2 || !slices.Equal(l.States[0].Holds, []string{holder}) {
+					t.Errorf("the folder has %+v", l.States)
+				}
+			})
+		}
+	}
+}
