@@ -37,7 +37,7 @@ func TestDifferingLinesHideASecretInUTF16(t *testing.T) {
 func TestPlanHidesArgumentsOfHandlers(t *testing.T) {
 	for line, want := range map[string]string{
 		`handlers { split-brain "/bin/echo --password=\"a b\""; fence-peer "/bin/fence"; }`: `handlers { split-brain "/bin/echo SECRET"; fence-peer "/bin/fence"; }`,
-		`fence-peer "PASSWORD=a fence";`: `fence-peer "fence SECRET";`,
+		`fence-peer "PASSWORD=a fence";`: `fence-peer "PASSWORD=SECRET fence";`,
 		`"/bin/echo password";`:          `"..."`,
 		`disk "/dev/my disk";`:           `disk "/dev/my disk";`,
 	} {
