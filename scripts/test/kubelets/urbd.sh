@@ -58,8 +58,9 @@ is_clean() { [ -z "$(find "$RIG"/?/lib/urbd -name '*pvc-*'; kubectl get -A -o na
 
 # next_image NODE...: gives the image a second name there.
 next_image() {
-	local node
-	for node; do quiet on "$node" ctr -n k8s.io images tag localhost/urbd:0.5 localhost/urbd:next || fail "the next image on $node"; done
+	local node tag
+	tag=$(sed -n 's/^  tag: "\(.*\)"$/\1/p' "$top/scripts/dist/chart/values.yaml")
+	for node; do quiet on "$node" ctr -n k8s.io images tag "localhost/urbd:$tag" localhost/urbd:next || fail "the next image on $node"; done
 }
 
 # upgrade: gives all parts that image, and fails if that has ended a pod of the default namespace.

@@ -1,5 +1,7 @@
 package main
 
+import tree "github.com/urbd/urbd/internal/cli/build"
+
 // jobs are the runs of "make long": those that take too long for "make test", or that need more than this tree.
 var jobs = []job{
 	// On this machine.
@@ -261,7 +263,7 @@ const (
 	kubeletDeps    = deps + " containerd containernetworking-plugins curl qemu-utils"
 	suite          = "go run ./scripts/test/suites -tree $SOURCE -tests $TESTS -for $TIME $RESUME?-resume -suite "
 	inPieces       = "after TIME no test begins, and RESUME=1 leaves out those that have passed"
-	imageOfChart   = "make image ARCHES=amd64 VERSION=0.5"
+	imageOfChart   = "make image ARCHES=amd64 VERSION=" + tree.Current // The chart asks for that tag.
 	chartTest      = kubernetesTest + "-run ^TestChart"
 	blockstorTest  = "env BLOCKSTOR=$BLOCKSTOR " + kubernetesTest + "-run ^TestBlockstor$"
 )
