@@ -13,11 +13,15 @@ import (
 	"testing"
 	"time"
 
+	core "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/client-go/rest"
+	"k8s.io/component-helpers/scheduling/corev1"
+	"k8s.io/klog/v2"
 
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/controller"
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/decide"
+	"github.com/urbd/urbd/scripts/gotool"
 	"github.com/urbd/urbd/scripts/lab"
 )
 
@@ -100,19 +104,27 @@ func TestChartsRights(t *testing.T) {
 	const account = "system:serviceaccount:storage:urbd-csi-controller"
 	p, ctx := startControlPlane(t), t.Context()
 	const chart = " urbd -n storage ../../../../scripts/dist/chart"
-	p.run("helm install --create-namespace --set csi.replicationNetwork=10.1.0.0/24" + chart)
+	p.run("git -C ../../../.. archive " + gotool.Release05 + " scripts/dist/chart | tar -x -C $dir; helm install urbd -n storage --create-namespace $dir/scripts/dist/chart")
 	config := &rest.Config{Host: p.host, BearerToken: "test", TLSClientConfig: rest.TLSClientConfig{CAFile: p.dir + "/apiserver.crt"}, Impersonate: rest.ImpersonationConfig{UserName: account}}
 	c, err := newCluster(config, "storage")
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	t.Log("The certificates are made once, and outlast an upgrade and the loss of the agents' Secret.")
 	certify := func() string {
 		dir := t.TempDir()
 		p.await("the certificates", func() error { return c.Certify(ctx, "urbd-csi", dir) })
 		return p.run("kubectl -n storage get secret urbd-csi-agent -o 'jsonpath={.data.ca\\.crt}' | base64 -d | cmp - " + filepath.Join(dir, "ca.crt") + "; cat " + dir + "/*")
 	}
+	t.Log("The values and the certificates of 0.5 outlast two upgrades.")
+	old := p.run(`for file in ca.crt tls.crt tls.key; do kubectl -n storage get secret urbd-csi-controller -o "jsonpath={.data.${file/./\\.}}" | base64 -d; done`)
+	p.run("helm upgrade --reuse-values" + chart + "; helm upgrade --reset-then-reuse-values" + chart)
+	if certify() != old {
+		t.Error("the certificates of 0.5 have changed")
+	}
+
+	t.Log("The certificates are made once, and outlast an upgrade and the loss of the agents' Secret.")
+	p.run("helm uninstall -n storage urbd; helm install --set csi.replicationNetwork=10.1.0.0/24" + chart)
 	first := certify()
 	p.run("helm upgrade" + chart + "; kubectl -n storage delete secret urbd-csi-agent")
 	if certify() != first {
@@ -154,8 +166,16 @@ func TestChartsRights(t *testing.T) {
 		}
 	}
 	guard(map[string]decide.Hold{"b": decide.Spare})
-	if pods, has, err := c.readGuards(ctx); err != nil || len(has) != 1 || !has["b"].IsReady || pods["b"].Spec.Containers[0].Image != "urbd:next" {
+	pods, has, err := c.readGuards(ctx)
+	if err != nil || len(has) != 1 || !has["b"].IsReady || pods["b"].Spec.Containers[0].Image != "urbd:next" {
 		t.Fatalf("the guards are %v (%v)", has, err)
+	}
+	// Karpenter neither evicts a pod that tolerates its taint, nor waits for it. A kubelet minds only taints with NoExecute.
+	tolerations := pods["b"].Spec.Tolerations
+	for effect, want := range map[core.TaintEffect]bool{core.TaintEffectNoSchedule: false, core.TaintEffectNoExecute: true} {
+		if corev1.TolerationsTolerateTaint(klog.Background(), tolerations, &core.Taint{Key: "karpenter.sh/disrupted", Effect: effect}, true) != want {
+			t.Errorf("a guard has the tolerations %v, which are wrong for %s", tolerations, effect)
+		}
 	}
 	p.await("the next eviction", func() error { return evict("b") })
 

@@ -50,8 +50,19 @@ spec:
       # It does not tolerate all taints, so that it leaves a node that is dead or drained.
       tolerations:
         - {key: node-role.kubernetes.io/control-plane, operator: Exists, effect: NoSchedule}
+        # No pod fails over without a controller, so one on a dead node is not waited for as long as other pods.
+        - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 10}
+        - {key: node.kubernetes.io/not-ready, operator: Exists, effect: NoExecute, tolerationSeconds: 10}
       affinity:
         podAntiAffinity:
+          # The volumes outlast the loss of a zone, so one controller has to outlast it too.
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: topology.kubernetes.io/zone
+                labelSelector:
+                  matchLabels:
+                    {{- include "urbd.controllerSelector" . | nindent 20 }}
           requiredDuringSchedulingIgnoredDuringExecution:
             - topologyKey: kubernetes.io/hostname
               labelSelector:

@@ -20,8 +20,9 @@ template:
     automountServiceAccountToken: false
     enableServiceLinks: false
     terminationGracePeriodSeconds: 1
+    # A guard bypasses the scheduler. If it tolerated NoSchedule, Karpenter would delete its node without a look at it.
     tolerations:
-      - operator: Exists
+      - {operator: Exists, effect: NoExecute}
     {{- with pick .Values "priorityClassName" "imagePullSecrets" }}
     {{- toYaml . | nindent 4 }}
     {{- end }}

@@ -58,6 +58,11 @@ func TestChart(t *testing.T) {
 	if o, err := n.Exec(time.Minute, pod, "kubectl", "-n", "storage", "create", "--validate=strict", "-f", "-"); err != nil || o.Status != 0 {
 		t.Errorf("its pod is refused: %v %s", err, o.Stderr)
 	}
+	// The two controllers keep apart, and soon leave a dead node.
+	const apart = `jsonpath={..podAffinityTerm.topologyKey} {..tolerations[?(@.effect=="NoExecute")].tolerationSeconds}`
+	if got := n.Run("kubectl", "-n", "storage", "get", "deployment", "urbd-csi-controller", "-o", apart); got != "topology.kubernetes.io/zone 10 10" {
+		t.Errorf("the controllers are spread and moved by %q", got)
+	}
 	// The probes are commands that a real daemon answers.
 	for _, probe := range []string{"livenessProbe", "readinessProbe"} {
 		command := get(".spec.template.spec.containers[0]." + probe + ".exec.command[*]")
