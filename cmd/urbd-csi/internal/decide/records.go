@@ -9,7 +9,7 @@ import (
 
 // The nodes' records stand in for a Secret that is lost or old. But root on a node can write any record there. So a record
 // counts only if two of its members have the very same one, which only the controller brings about. The last node that has
-// anything of a volume is believed alone, because no other node's data are at stake.
+// a record is believed alone, if no other node's data are at stake.
 
 // farthestGeneration bounds how far a node's record can push the Secret's generation, which must never wrap.
 const farthestGeneration = 1 << 32
@@ -42,18 +42,23 @@ func (w World) hasSilentAgent() bool {
 // Recorded returns the newest record of a volume that counts, or nil.
 func (w World) Recorded(id string) (newest *volume.Volume) {
 	holders := slices.DeleteFunc(w.Holders(id), func(node string) bool { return w.record(node, id) == nil })
-	needed := 2
-	if len(holders) == 1 && !w.hasSilentAgent() {
-		needed = 1
-	}
 	for _, node := range holders {
-		r := w.record(node, id)
+		r, needed := w.record(node, id), 2
+		if len(holders) == 1 && w.sparesOthers(r, node) {
+			needed = 1
+		}
 		isPossible := r.Phase != volume.Deleting // No agent stores that phase.
 		if isPossible && (newest == nil || r.IsNewer(newest)) && len(w.vouchers(r, r.Members)) >= needed {
 			newest = r
 		}
 	}
 	return newest
+}
+
+// sparesOthers reports whether the record of one node keeps each disk that another node may have.
+func (w World) sparesOthers(r *volume.Volume, node string) bool {
+	losesDisk := func(other string) bool { return other != node && w.Copy(other, r.ID).DiskSize > 0 && !r.HasDisk(other) }
+	return !w.hasSilentAgent() && !slices.ContainsFunc(w.Holders(r.ID), losesDisk)
 }
 
 // ahead returns the members whose records are newer than the Secret.
@@ -71,7 +76,10 @@ func (w World) Overtaken(v *volume.Volume) *volume.Volume {
 	if v.Phase == volume.Deleting {
 		return nil
 	}
-	if r := w.Recorded(v.ID); r != nil && r.Number == v.Number && r.IsNewer(v) && w.succeeds(r, v) {
+	if r := w.Recorded(v.ID); r != nil && r.Number == v.Number && r.IsNewer(v) {
+		if !w.succeeds(r, v) { // The Secret may be old, so it must overwrite no record.
+			return nil
+		}
 		newer := *r
 		newer.Version = v.Version
 		return &newer
@@ -97,8 +105,10 @@ func (w World) Overtaken(v *volume.Volume) *volume.Volume {
 // succeeds reports whether the members of a Secret bear a later record out: one of them has it, or all have left the volume.
 func (w World) succeeds(r, v *volume.Volume) bool {
 	mayStay := func(m volume.Member) bool { return w.isSilent(m) || w.record(m.Node, v.ID) != nil }
-	haveLeft := !slices.ContainsFunc(v.Members, mayStay) && len(w.vouchers(r, r.Members)) > 1
-	return v.Check() != nil || haveLeft || len(w.vouchers(r, v.Members)) > 0
+	isConfirmed := len(w.vouchers(r, r.Members)) > 1
+	haveLeft := isConfirmed && !slices.ContainsFunc(v.Members, mayStay)
+	oneHasIt := len(w.vouchers(r, v.Members)) > 0 && (isConfirmed || !slices.ContainsFunc(v.Members, w.isSilent))
+	return v.Check() != nil || haveLeft || oneHasIt
 }
 
 // Dispute says how a Secret disagrees with the nodes in a way that no generation settles, or returns "".

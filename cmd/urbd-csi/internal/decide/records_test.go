@@ -38,6 +38,21 @@ func TestOneNodeCannotMakeARecordCount(t *testing.T) {
 		"a member names a stranger":    {func(s *scene) { s.forge("c", onD) }, "store ready A B c"},
 		"which is silent":              {func(s *scene) { s.forge("c", onD); s.w["d"].Report = nil }, "nothing"},
 		"the last generation":          {func(s *scene) { s.forge("c", func(r *volume.Volume) { r.Generation = math.MaxUint64 }) }, "nothing"},
+		"the others have lost only their records": {func(s *scene) {
+			s.forge("c", onD)
+			s.copy("a").Record, s.copy("b").Record = nil, nil
+		}, "store ready A B c"},
+		"their Nodes are new, and have no agents yet": {func(s *scene) {
+			s.forge("c", onD)
+			s.w["a"].Report, s.w["a"].Topology, s.w["b"].Report, s.w["b"].Topology = nil, "", nil, ""
+		}, "nothing"},
+		"an old Secret does not overwrite the latest record": {func(s *scene) {
+			old := s.v
+			clear(s.w["b"].Report.Copies)
+			clear(s.w["c"].Report.Copies)
+			s.settle("A D e")
+			s.copy("a").Record, s.v = s.v.Next(), old
+		}, "nothing"},
 		"the last node is believed": {func(s *scene) {
 			s.forge("a", onD)
 			clear(s.w["b"].Report.Copies)
