@@ -94,6 +94,36 @@ func TestLongAPodRunsWhereverItMay(t *testing.T) {
 	s.awaitHealth(health.Warning, "No node but delta.example can run its pod")
 }
 
+func TestLongFailOverWithoutALeader(t *testing.T) {
+	needLong(t)
+	s := newSite(t, 20*time.Second)
+	alpha, beta := s.nodes[0], s.nodes[1]
+	c := s.newClaim("data", "ext4", 16*mib).create()
+
+	t.Log("A Primary without a pod does not keep a pod from another member.")
+	s.await("the promotion", func() error { _, err := beta.Try("urbdadm", "primary", c.id); return err })
+	c.awaitLabels(beta)
+	s.schedule([]*siteNode{alpha}, c)
+	c.write(alpha, "first")
+	c.awaitLabels(alpha)
+
+	t.Log("The leader dies with the pod's node, and the other controller does not wait for the Lease.")
+	s.isStandby = true
+	s.restartController(func(o *controller.Options) { o.FailOverAfter = 5 * time.Second })
+	alpha.Cut()
+	began := time.Now()
+	s.await("the fail-over", func() error {
+		if pods := s.api.Pods("default/" + c.id); len(pods) > 0 {
+			return fmt.Errorf("the pods are %v", pods)
+		}
+		return nil
+	})
+	n := s.schedule(s.nodes, c)
+	c.expect(n, "first")
+	c.write(n, "second")
+	t.Logf("The next write came %v after the cut.", time.Since(began))
+}
+
 func TestLongReplacingAllNodes(t *testing.T) {
 	needLong(t)
 	s := newSite(t, 10*time.Second, "delta", "epsilon", "zeta")

@@ -84,6 +84,7 @@ type site struct {
 	api            *memoryCluster
 	running        *controller.Controller
 	stopController func()
+	isStandby      bool // The next controller never gets the Lease.
 	csi.ControllerClient
 }
 
@@ -92,21 +93,32 @@ type siteNode struct {
 	csi.NodeClient
 	site  *site
 	agent *lab.Proc
+	// release is the folder with the next agent and its tools. With "" they are those of this tree.
+	release string
 }
 
 // kubeName differs from the host name, as it does in most clouds.
 func (n *siteNode) kubeName() string { return n.Name + ".example" }
 
 func newSite(t testing.TB, rebuildAfter time.Duration, moreNodes ...string) *site {
+	return newSiteOf(t, "", rebuildAfter, moreNodes...)
+}
+
+// newSiteOf gives the nodes the programs in the folder of a release.
+func newSiteOf(t testing.TB, release string, rebuildAfter time.Duration, moreNodes ...string) *site {
 	names := append([]string{"alpha", "beta", "gamma"}, moreNodes...)
-	c := native.New(t, native.Options{Nodes: names, Diskless: names, Down: true, DiskMB: 1, LastingVotes: true})
+	options := native.Options{Nodes: names, Diskless: names, Down: true, DiskMB: 1, LastingVotes: true}
+	if release != "" {
+		options.Program = release + "/urbd"
+	}
+	c := native.New(t, options)
 	check(t, c.AddAddress("10.77.0.200"))
 	s := &site{t: t, lab: c.Lab, dir: must(os.MkdirTemp("/var/lib", "csi")), api: &memoryCluster{secrets: map[int]volume.Volume{}, claims: map[string]controller.Claim{}}}
 	certify(t, s.dir)
 	for _, node := range c.Nodes {
 		node.Shell("mkdir /run/etc; cp -a /etc/alternatives /etc/mke2fs.conf /run/etc; mount --bind /run/etc /etc")
 		node.Shell("mkdir " + kubeletDir + "; mount -t tmpfs --make-shared kubelet " + kubeletDir)
-		n := &siteNode{Node: node, NodeClient: csi.NewNodeClient(s.dial(node.Name)), site: s}
+		n := &siteNode{Node: node, NodeClient: csi.NewNodeClient(s.dial(node.Name)), site: s, release: release}
 		n.startAgent()
 		s.nodes = append(s.nodes, n)
 		s.api.nodes = append(s.api.nodes, decide.Node{Name: n.kubeName(), Topology: n.kubeName(), Address: netip.MustParseAddr(n.Addr)})
@@ -130,9 +142,13 @@ func (s *site) startController(options controller.Options) {
 	log := zerolog.New(must(os.OpenFile(s.controllerLog(), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600))).With().Timestamp().Logger()
 	running := controller.New(options, s.api, log)
 	ctx, stop := context.WithCancel(context.Background())
-	ended := make(chan error)
+	ended, isStandby := make(chan error), s.isStandby
 	go func() {
-		ended <- runController(ctx, running, s.socket("controller"), log, func(ctx context.Context, lead func(context.Context)) { lead(ctx) })
+		ended <- runController(ctx, running, s.socket("controller"), log, func(ctx context.Context, lead func(context.Context)) {
+			if !isStandby {
+				lead(ctx)
+			}
+		})
 	}()
 	s.running, s.stopController = running, func() {
 		stop()
@@ -216,8 +232,12 @@ func (n *siteNode) spoilDisk(id string) {
 }
 
 func (n *siteNode) startAgent() {
-	n.agent = n.Start("agent", must(os.Executable()), "agent", "--node", n.kubeName(), "--csi-socket", n.site.socket(n.Name), "--reserve-percent", "0",
-		"--kubelet-dir", kubeletDir, "--tls-dir", filepath.Join(n.site.dir, link.AgentName), "--nbd-helper", must(filepath.Abs(helperPath)))
+	program := []string{must(os.Executable())}
+	if n.release != "" {
+		program = []string{"sh", "-c", `PATH=$0:$PATH exec urbd-csi "$@"`, n.release}
+	}
+	n.agent = n.Start("agent", append(program, "agent", "--node", n.kubeName(), "--csi-socket", n.site.socket(n.Name), "--reserve-percent", "0",
+		"--kubelet-dir", kubeletDir, "--tls-dir", filepath.Join(n.site.dir, link.AgentName), "--nbd-helper", must(filepath.Abs(helperPath)))...)
 }
 
 func (s *site) health() string {

@@ -122,8 +122,8 @@ func (c *Controller) Remove(ctx context.Context, id string, isConfirmed bool, ou
 	if len(found) == 0 && len(holders) == 0 {
 		return fmt.Errorf("no Secret and no node that answers has %s. 'urbd-csi leftovers' lists the volumes", id)
 	}
-	if i := slices.IndexFunc(holders, func(node string) bool { return w.Copy(node, id).IsPrimary }); i >= 0 {
-		return fmt.Errorf("%s is still staged on %s. End its pods", id, holders[i])
+	if why := w.WhyKept(id, len(found) > 0); why != "" {
+		return fmt.Errorf("%s is not removed. %s", id, why)
 	}
 	fmt.Fprintf(out, "All data of %s are deleted for good.\n", id)
 	if !isConfirmed {

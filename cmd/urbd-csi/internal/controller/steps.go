@@ -89,6 +89,10 @@ func (c *Controller) take(ctx context.Context, v *volume.Volume, w decide.World,
 		return c.do(ctx, w, s.Node, link.Remove, v)
 	case decide.Trim:
 		return c.do(ctx, w, s.Node, link.Trim, v)
+	case decide.Demote:
+		err := c.do(ctx, w, s.Node, link.Unforce, v)
+		_ = pause.For(ctx, askPeriod) // The agent changes nothing while the volume is mounted.
+		return err
 	case decide.Evict:
 		for _, p := range c.usage(nil).podsOf(v) {
 			if p.Node == s.Node && p.MayMove {

@@ -133,6 +133,8 @@ func (w World) troublesOfMembers(v *volume.Volume) (troubles []string) {
 			troubles = append(troubles, "The disk on "+m.Node+" has failed. It is attached again if it works, and else replaced when another node has room.")
 		case m.Disk && (c == nil || !c.IsGood):
 			troubles = append(troubles, "The copy on "+m.Node+" is not current yet.")
+		case n.LacksGuard && !n.IsCordoned && !n.IsDown:
+			troubles = append(troubles, "No pod urbd-csi-guard runs on "+m.Node+", so a drain would not wait. The events of that pod, or else the controller's log, say why.")
 		case n.IsEvacuated:
 			troubles = append(troubles, "It has not left "+m.Node+" yet. That needs another node with room, and no pod there.")
 		}
@@ -156,9 +158,13 @@ func (w World) troublesOfMembers(v *volume.Volume) (troubles []string) {
 }
 
 func (w World) troublesOfPods(v *volume.Volume, pods []Pod) []string {
-	switch pod := firstPod(pods); {
-	case pod.IsStuck && w.User(v) == "" && !w.hasHome(v, pod, false):
+	switch pod, user := firstPod(pods), w.User(v); {
+	case pod.IsStuck && user != "":
+		return []string{"A pod waits for a node, and can start only on " + user + ", where the volume is in use. The pod's events say why it does not."}
+	case pod.IsStuck && !w.hasHome(v, pod, false):
 		return []string{"No member can run its pod. Another node joins if one fits the pod's tolerations and selectors."}
+	case pod.IsStuck: // The scheduler also goes by requests and by other pods.
+		return []string{"Its pod waits for a node, and can start only on a member. The pod's events say why it does not. Make room on one of them."}
 	case pod.Node != "" && pod.MayMove && !w.canLeave(pod):
 		return []string{"No node but " + pod.Node + " can run its pod, so that cannot fail over. Look at the other nodes' taints, and at the pod's selectors."}
 	}

@@ -119,7 +119,7 @@ func (s *scene) nextAfter(d time.Duration) string {
 		overdue = OverdueOf(s.v, s.w, s.wishes.Pods, &t, 30*time.Minute)
 	}
 	step := Next(s.v, s.w, []*volume.Volume{s.v}, s.wishes, overdue)
-	text := []string{"nothing", "store", "replace", "tell", "apply", "remove", "trim", "forget", "evict"}[step.Action] + " " + step.Node
+	text := []string{"nothing", "store", "replace", "tell", "apply", "remove", "trim", "forget", "evict", "demote"}[step.Action] + " " + step.Node
 	if step.Volume != nil {
 		text += fmt.Sprint(step.Volume.Phase, " ", layoutOf(step.Volume.Members))
 		if w := step.Volume.Witness; step.Volume.HasWitness() {
@@ -206,6 +206,10 @@ func TestNext(t *testing.T) {
 		{"beside a witness", "", 0, func(s *scene) { s.pair(); s.stuck("c") }, "replace ready B C far:7788/1"},
 		{"a pod that the tie-breaker can run", "d", time.Hour, func(s *scene) { s.stuck("cd") }, "nothing"},
 		{"a pod that no node can run", "d", time.Hour, func(s *scene) { s.stuck("") }, "nothing"},
+		{"another pod is about to mount it", "d", time.Hour, func(s *scene) { s.stuck("d"); s.wishes.Pods = append(s.wishes.Pods, Pod{Node: "c"}) }, "nothing"},
+		{"a Primary without a pod keeps one waiting", "", time.Minute, func(s *scene) { s.stuck("b"); s.copy("a").IsPrimary = true }, "demote a"},
+		{"which the kubelet may be about to end", "", time.Second, func(s *scene) { s.stuck("b"); s.copy("a").IsPrimary = true }, "nothing"},
+		{"or which a rescue still needs", "", time.Minute, func(s *scene) { s.stuck("b"); s.copy("a").IsPrimary, s.copy("b").IsGood = true, false }, "nothing"},
 		{"its other claim is elsewhere", "d e f", 0, func(s *scene) { s.stuck("abcdef", s.another("D E f")) }, "nothing"},
 		{"where it has to go", "d e f", 0, func(s *scene) { s.stuck("def", s.another("D E f")) }, "replace ready A B d"},
 		{"or where another pod has that", "d e f", 0, func(s *scene) {

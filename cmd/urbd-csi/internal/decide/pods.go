@@ -94,7 +94,7 @@ func MayRun(v *volume.Volume, w World, pods []Pod, overdue Overdue) (nodes []str
 	default:
 		nodes = slices.Concat(disks, unknown)
 	}
-	if w.canLeave(firstPod(pods)) {
+	if pod := firstPod(pods); (pod.Node == "" || pod.MayMove) && w.canLeave(pod) { // A pod that stays needs its label after a reboot.
 		nodes = slices.DeleteFunc(nodes, func(node string) bool { return w[node].IsEvacuated })
 	}
 	return nodes
@@ -114,7 +114,8 @@ func (w World) canLeave(p Pod) bool {
 // copy there, because a node serves the volume as soon as it is connected.
 func (p *placement) join(Overdue) Step {
 	v, w, pod := p.v, p.w, firstPod(p.wishes.Pods)
-	if !pod.IsStuck || w.User(v) != "" || !w.HasSource(v) || w.hasHome(v, pod, false) {
+	isStarting := func(m volume.Member) bool { return hasPodOn(p.wishes.Pods, m.Node) && !w.IsAway(v, m) }
+	if !pod.IsStuck || w.User(v) != "" || slices.ContainsFunc(v.Members, isStarting) || !w.HasSource(v) || w.hasHome(v, pod, false) {
 		return Step{}
 	}
 	host := p.hostFor(pod)
@@ -127,6 +128,15 @@ func (p *placement) join(Overdue) Step {
 		return Step{}
 	}
 	return p.exchange(out, memberOn(host, out.Disk), fmt.Sprintf("No member can run its pod, so %s takes the place of %s.", host.Name, out.Node))
+}
+
+// demote ends a Primary that has no pod, and keeps a pod from the other members. An interrupted rescue leaves such a Primary,
+// and so does a repair by hand.
+func (p *placement) demote(overdue Overdue) Step {
+	if user := p.w.User(p.v); overdue.Idle && user != "" && !hasPodOn(p.wishes.Pods, user) && p.w.IsWhole(p.v) {
+		return Step{Action: Demote, Node: user}
+	}
+	return Step{}
 }
 
 // dispensable returns the member that a volume misses least.

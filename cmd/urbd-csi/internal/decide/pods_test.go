@@ -71,23 +71,29 @@ func TestLabelsAndCondition(t *testing.T) {
 		level  health.Level
 		words  string
 	}{
-		"no pod":                      {(*scene).idle, "ab", ok, ""},
-		"a rolling update":            {func(s *scene) { s.runsOn("a", "ab"); s.wishes.Pods = append(s.wishes.Pods, Pod{}) }, "a", ok, ""},
-		"a pod that has yet to mount": {func(s *scene) { s.idle(); s.wishes.Pods = []Pod{{Node: "b"}} }, "b", ok, ""},
-		"a dead node":                 {func(s *scene) { s.kill("a") }, "b", warning, "a is away"},
-		"with a pod":                  {func(s *scene) { s.runsOn("a", "ab"); s.kill("a") }, "b", critical, "Its pod is on a"},
-		"a silent agent":              {func(s *scene) { s.idle(); s.w["b"].Report = nil }, "ab", warning, "agent on b"},
-		"a resync":                    {func(s *scene) { s.idle(); s.copy("b").IsGood = false }, "a", warning, "not current"},
-		"a drain of the last disk":    {func(s *scene) { s.kill("a"); s.w["b"].IsCordoned = true }, "bc", warning, ""},
-		"a taint on the last disk":    {func(s *scene) { s.kill("a"); s.w["b"].IsClosed = true }, "bc", warning, ""},
-		"two claims":                  {func(s *scene) { other := s.another("C D b"); s.kill("a"); s.stuck("bc", other) }, "bc", warning, ""},
-		"a pod on the tie-breaker":    {func(s *scene) { s.runsOn("c", "abc") }, "c", ok, ""},
-		"no second node":              {func(s *scene) { s.runsOn("a", "a") }, "a", warning, "cannot fail over"},
-		"no node at all":              {func(s *scene) { s.stuck("") }, "abc", warning, "No member can run"},
-		"a node that is emptied":      {func(s *scene) { s.idle(); s.w["a"].IsEvacuated = true }, "b", warning, "has not left a"},
-		"a pair":                      {(*scene).pair, "ab", ok, ""},
-		"without its witness":         {func(s *scene) { s.pair(); s.copy("b").Witness.IsConnected = false }, "ab", warning, "witness"},
-		"nobody answers":              {func(s *scene) { s.w["a"].Report, s.w["b"].Report, s.w["c"].Report = nil, nil, nil }, "ab", critical, "Bring back a, b and c"},
+		"no pod":                         {(*scene).idle, "ab", ok, ""},
+		"a rolling update":               {func(s *scene) { s.runsOn("a", "ab"); s.wishes.Pods = append(s.wishes.Pods, Pod{}) }, "a", ok, ""},
+		"a pod that has yet to mount":    {func(s *scene) { s.idle(); s.wishes.Pods = []Pod{{Node: "b"}} }, "b", ok, ""},
+		"a dead node":                    {func(s *scene) { s.kill("a") }, "b", warning, "a is away"},
+		"with a pod":                     {func(s *scene) { s.runsOn("a", "ab"); s.kill("a") }, "b", critical, "Its pod is on a"},
+		"a silent agent":                 {func(s *scene) { s.idle(); s.w["b"].Report = nil }, "ab", warning, "agent on b"},
+		"a resync":                       {func(s *scene) { s.idle(); s.copy("b").IsGood = false }, "a", warning, "not current"},
+		"a drain of the last disk":       {func(s *scene) { s.kill("a"); s.w["b"].IsCordoned = true }, "bc", warning, ""},
+		"a taint on the last disk":       {func(s *scene) { s.kill("a"); s.w["b"].IsClosed = true }, "bc", warning, ""},
+		"two claims":                     {func(s *scene) { other := s.another("C D b"); s.kill("a"); s.stuck("bc", other) }, "bc", warning, ""},
+		"a pod on the tie-breaker":       {func(s *scene) { s.runsOn("c", "abc") }, "c", ok, ""},
+		"no second node":                 {func(s *scene) { s.runsOn("a", "a") }, "a", warning, "cannot fail over"},
+		"no node at all":                 {func(s *scene) { s.stuck("") }, "abc", warning, "No member can run"},
+		"a node that is emptied":         {func(s *scene) { s.idle(); s.w["a"].IsEvacuated = true }, "b", warning, "has not left a"},
+		"below a pod that stays":         {func(s *scene) { s.runsOn("a", "ab"); s.wishes.Pods[0].MayMove, s.w["a"].IsEvacuated = false, true }, "a", warning, "has not left a"},
+		"no member has room for its pod": {func(s *scene) { s.stuck("abcd") }, "ab", warning, "only on a member"},
+		"a second pod does not fit":      {func(s *scene) { s.runsOn("a", "ab"); s.wishes.Pods = append(s.wishes.Pods, Pod{IsStuck: true}) }, "a", warning, "only on a,"},
+		"a Primary without a pod":        {func(s *scene) { s.stuck("b"); s.copy("a").IsPrimary = true }, "a", warning, "only on a,"},
+		"no guard runs":                  {func(s *scene) { s.w["b"].LacksGuard = true }, "a", warning, "guard runs on b"},
+		"after a drain":                  {func(s *scene) { s.w["b"].LacksGuard, s.w["b"].IsCordoned = true, true }, "a", ok, ""},
+		"a pair":                         {(*scene).pair, "ab", ok, ""},
+		"without its witness":            {func(s *scene) { s.pair(); s.copy("b").Witness.IsConnected = false }, "ab", warning, "witness"},
+		"nobody answers":                 {func(s *scene) { s.w["a"].Report, s.w["b"].Report, s.w["c"].Report = nil, nil, nil }, "ab", critical, "Bring back a, b and c"},
 
 		"urbd finds lost data":    {func(s *scene) { s.finds("b", health.BadSector, warning) }, "a", warning, "b says: It is bad-sector."},
 		"the pod's node is stuck": {func(s *scene) { s.finds("a", health.IOWaits, critical) }, "a", critical, "io-waits"},
@@ -178,6 +184,29 @@ func TestRescue(t *testing.T) {
 		}
 		if got := fmt.Sprintf("%s:%s %v", node, layout, err); !strings.Contains(got, c.want) {
 			t.Errorf("%s: %s, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestWhatIsNotRemoved(t *testing.T) {
+	for name, c := range map[string]struct {
+		change    func(*scene)
+		hasSecret bool
+		want      string
+	}{
+		"an unused volume": {(*scene).idle, false, ""},
+		"a Primary":        {func(*scene) {}, true, "staged on a"},
+		"a Primary with a silent agent": {func(s *scene) {
+			s.copy("b").Peers["a"], s.w["a"].Report = volume.Peer{IsConnected: true, IsPrimary: true}, nil
+		}, true, "staged on a"},
+		"a node is cleaned later": {func(s *scene) { s.kill("a") }, true, ""},
+		"which needs the Secret":  {func(s *scene) { s.kill("a") }, false, "stay on a"},
+		"or else a deleted Node":  {func(s *scene) { s.kill("a"); delete(s.w, "a") }, false, ""},
+	} {
+		s := newScene("")
+		c.change(s)
+		if got := s.w.WhyKept(s.v.ID, c.hasSecret); !strings.Contains(got, c.want) || c.want == "" && got != "" {
+			t.Errorf("%s: %q, want %q", name, got, c.want)
 		}
 	}
 }

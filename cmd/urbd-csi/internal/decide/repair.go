@@ -34,6 +34,7 @@ const (
 	Trim           // takes the disk off Node, which stays a member
 	Forget         // removes the labels and the Secret
 	Evict          // ends the pods on Node, which is being emptied
+	Demote         // makes Node Secondary, unless the volume is mounted there
 )
 
 // A Step is the next thing to do for a volume.
@@ -49,6 +50,7 @@ type Overdue struct {
 	Members  []string
 	Creation bool
 	Start    bool // A pod finds no node, although the volume is free.
+	Idle     bool // A pod finds no node, while a node without a pod is Primary.
 	Remote   bool // A pod runs on a node without a disk, and cannot run on one that has its data.
 }
 
@@ -56,6 +58,7 @@ type Overdue struct {
 func OverdueOf(v *volume.Volume, w World, pods []Pod, t *Timers, patience time.Duration) (o Overdue) {
 	pod, user := firstPod(pods), w.User(v)
 	o.Start = t.Lasts(v.ID, "", "start", pod.IsStuck && user == "", startPatience)
+	o.Idle = t.Lasts(v.ID, user, "idle", pod.IsStuck && user != "" && !hasPodOn(pods, user), min(patience, failurePatience))
 	isRemote := user != "" && pod.Node == user && !v.HasDisk(user) && pod.fits(w[user]) && !w.hasHome(v, pod, true)
 	o.Remote = t.Lasts(v.ID, user, "remote", isRemote, min(patience, remotePatience))
 	for _, m := range v.Members {
@@ -94,7 +97,7 @@ func Next(v *volume.Volume, w World, all []*volume.Volume, wishes Wishes, overdu
 		return Step{Action: Store, Volume: next}
 	}
 	p := &placement{v: v, w: w, all: all, wishes: wishes}
-	for _, decide := range []func(Overdue) Step{p.follow, p.replace, p.changeWitness, p.join, p.converge, p.complete, p.restock, p.evacuate, p.clean} {
+	for _, decide := range []func(Overdue) Step{p.follow, p.replace, p.changeWitness, p.join, p.converge, p.demote, p.complete, p.restock, p.evacuate, p.clean} {
 		if step := decide(overdue); step.Action != Nothing {
 			return step
 		}

@@ -32,6 +32,28 @@ func (w World) survivors(v *volume.Volume) []string {
 	})
 }
 
+// WhyKept says why an administrator may not remove a volume that has no PersistentVolume, or returns "". Without a Secret,
+// nothing would remember a node that is not cleaned now.
+func (w World) WhyKept(id string, hasSecret bool) string {
+	for _, node := range w.Holders(id) {
+		c := w.Copy(node, id)
+		if c.IsPrimary {
+			return "It is still staged on " + node + ". End its pods"
+		}
+		for host, peer := range c.Peers {
+			if peer.IsPrimary {
+				return "It is still staged on " + host + ". End its pods"
+			}
+		}
+		if c.Record != nil && !hasSecret {
+			if silent := namesOf(c.Record.Members, w.isSilent); len(silent) > 0 {
+				return "It would stay on " + prose.List(silent, "and") + ", where no agent answers. Bring each such node back, or delete its Node"
+			}
+		}
+	}
+	return ""
+}
+
 // Rescue returns the node that a volume goes on from, and the next generation if members have to be replaced. chosen is the
 // node that the administrator has named, or "".
 func Rescue(v *volume.Volume, w World, all []*volume.Volume, wishes Wishes, chosen string) (node string, next *volume.Volume, _ error) {

@@ -35,6 +35,7 @@ type Node struct {
 	IsDown      bool     // Kubernetes does not call it Ready.
 	IsEvacuated bool     // An administrator wants it to have no volumes.
 	IsClosed    bool     // A pod without tolerations and selectors cannot start there.
+	LacksGuard  bool     // No guard runs there.
 	Labels      []string // The ids of the volumes whose label it has.
 
 	Report   *volume.Report   // It is nil if the agent does not answer.

@@ -88,6 +88,14 @@ func (c *Cluster) readGuards(ctx context.Context) (pods map[string]*core.Pod, ha
 	return pods, has, err
 }
 
+// guardedBy returns NAMESPACE/NODE for a guard that runs. The API server evicts a pending pod without a look at its budget.
+func guardedBy(p *core.Pod) []string {
+	if p.Labels[holdLabel] == "" || p.Status.Phase != core.PodRunning || p.DeletionTimestamp != nil {
+		return nil
+	}
+	return []string{p.Namespace + "/" + p.Spec.NodeName}
+}
+
 func (c *Cluster) deleteGuard(ctx context.Context, p *core.Pod) error {
 	return c.DeletePod(ctx, controller.Pod{Namespace: p.Namespace, Name: p.Name, UID: string(p.UID)})
 }

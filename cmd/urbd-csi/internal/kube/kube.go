@@ -37,6 +37,7 @@ const (
 	evacuateAnnotation = "urbd.github.io/evacuate"
 
 	byClaim = "claim"
+	byGuard = "guard"
 )
 
 // A Cluster is a controller.Cluster.
@@ -49,7 +50,10 @@ type Cluster struct {
 	nodes, pods, volumes, secrets cache.Indexer
 }
 
-var podIndexers = cache.Indexers{byClaim: func(o any) ([]string, error) { return claimsOf(o.(*core.Pod)), nil }}
+var podIndexers = cache.Indexers{
+	byClaim: func(o any) ([]string, error) { return claimsOf(o.(*core.Pod)), nil },
+	byGuard: func(o any) ([]string, error) { return guardedBy(o.(*core.Pod)), nil },
+}
 
 // newCluster makes the clients, and no caches.
 func newCluster(config *rest.Config, namespace string) (*Cluster, error) {
@@ -109,9 +113,12 @@ func slim(object any) (any, error) {
 		maps.DeleteFunc(o.Annotations, func(key, _ string) bool { return key != evacuateAnnotation })
 	case *core.Pod:
 		conditions := slices.DeleteFunc(o.Status.Conditions, func(c core.PodCondition) bool { return c.Reason != core.PodReasonUnschedulable })
-		o.ManagedFields, o.Labels, o.Status = nil, nil, core.PodStatus{Phase: o.Status.Phase, Conditions: conditions}
+		o.ManagedFields, o.Status = nil, core.PodStatus{Phase: o.Status.Phase, Conditions: conditions}
+		if o.Labels[holdLabel] == "" {
+			o.Labels = nil
+		}
 		maps.DeleteFunc(o.Annotations, func(key, _ string) bool { return key != failOverAnnotation })
-		slimmed := core.PodSpec{NodeName: o.Spec.NodeName, Volumes: slices.DeleteFunc(o.Spec.Volumes, func(v core.Volume) bool { return v.PersistentVolumeClaim == nil })}
+		slimmed := core.PodSpec{NodeName: o.Spec.NodeName, Volumes: slices.DeleteFunc(o.Spec.Volumes, func(v core.Volume) bool { return claimOf(o, v) == "" })}
 		if len(slimmed.Volumes) > 0 {
 			slimmed.Tolerations, slimmed.NodeSelector, slimmed.Affinity = o.Spec.Tolerations, o.Spec.NodeSelector, o.Spec.Affinity
 		}
@@ -120,11 +127,21 @@ func slim(object any) (any, error) {
 	return object, nil
 }
 
-// claimsOf leaves out ephemeral volumes, which the deletion of their pod would delete.
+// claimOf returns NAMESPACE/NAME of the claim behind a pod's volume, or "".
+func claimOf(p *core.Pod, v core.Volume) string {
+	switch {
+	case v.PersistentVolumeClaim != nil:
+		return p.Namespace + "/" + v.PersistentVolumeClaim.ClaimName
+	case v.Ephemeral != nil:
+		return p.Namespace + "/" + p.Name + "-" + v.Name
+	}
+	return ""
+}
+
 func claimsOf(p *core.Pod) (claims []string) {
 	for _, v := range p.Spec.Volumes {
-		if v.PersistentVolumeClaim != nil && p.Status.Phase != core.PodSucceeded && p.Status.Phase != core.PodFailed {
-			claims = append(claims, p.Namespace+"/"+v.PersistentVolumeClaim.ClaimName)
+		if claim := claimOf(p, v); claim != "" && p.Status.Phase != core.PodSucceeded && p.Status.Phase != core.PodFailed {
+			claims = append(claims, claim)
 		}
 	}
 	return claims
@@ -136,6 +153,8 @@ func (c *Cluster) Nodes() (all []decide.Node) {
 		o := object.(*core.Node)
 		n := decide.Node{Name: o.Name, Topology: o.Labels[volume.NodeLabel], Zone: o.Labels[core.LabelTopologyZone], IsCordoned: isCordoned(o),
 			IsDown: !isReady(o), IsEvacuated: o.Annotations[evacuateAnnotation] == "true", IsClosed: !canRun(&core.Pod{}, o)}
+		guards, _ := c.pods.IndexKeys(byGuard, c.namespace+"/"+o.Name) // The index exists.
+		n.LacksGuard = len(guards) == 0
 		for _, kind := range []core.NodeAddressType{core.NodeInternalIP, core.NodeExternalIP} {
 			for _, a := range o.Status.Addresses {
 				if a.Type == kind && !n.Address.IsValid() {
@@ -177,8 +196,10 @@ func (c *Cluster) Pods(claim string) (all []controller.Pod) {
 			n, exists, _ := c.nodes.GetByKey(node) // A cache has no errors.
 			return exists && canRun(p, n.(*core.Node))
 		}
+		// No pod is deleted for the sake of an ephemeral volume, which would go with it.
+		isEphemeral := slices.ContainsFunc(p.Spec.Volumes, func(v core.Volume) bool { return v.Ephemeral != nil && claimOf(p, v) == claim })
 		all = append(all, controller.Pod{Namespace: p.Namespace, Name: p.Name, UID: string(p.UID), Node: p.Spec.NodeName, Claims: claimsOf(p),
-			MayMove: meta.GetControllerOf(p) != nil && p.Annotations[failOverAnnotation] != "false",
+			MayMove: meta.GetControllerOf(p) != nil && p.Annotations[failOverAnnotation] != "false" && !isEphemeral,
 			IsStuck: p.Spec.NodeName == "" && len(p.Status.Conditions) > 0, CanRun: canRunOn})
 	}
 	return all

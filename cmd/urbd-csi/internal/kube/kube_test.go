@@ -137,6 +137,9 @@ func TestWhichPodsMayMove(t *testing.T) {
 		"owned":     func(*core.Pod) {},
 		"bare":      func(p *core.Pod) { p.OwnerReferences = nil },
 		"opted-out": func(p *core.Pod) { p.Annotations = map[string]string{failOverAnnotation: "false"} },
+		"scratch": func(p *core.Pod) {
+			p.Spec.Volumes[0] = core.Volume{Name: "tmp", Ephemeral: &core.EphemeralVolumeSource{}}
+		},
 		"ended":     func(p *core.Pod) { p.Status.Phase = core.PodSucceeded },
 		"elsewhere": func(p *core.Pod) { p.Namespace = "other" },
 	} {
@@ -151,8 +154,11 @@ func TestWhichPodsMayMove(t *testing.T) {
 	for _, p := range c.Pods("shop/data") {
 		got[p.Name] = p.MayMove
 	}
-	if want := "map[bare:false opted-out:false owned:true]"; fmt.Sprint(got) != want {
+	if want := "map[bare:false opted-out:false owned:true scratch:true]"; fmt.Sprint(got) != want {
 		t.Errorf("%v, want %s", got, want)
+	}
+	if pods := c.Pods("shop/scratch-tmp"); len(pods) != 1 || pods[0].MayMove {
+		t.Errorf("an ephemeral volume has the pods %+v, want one that stays", pods)
 	}
 }
 
@@ -187,6 +193,25 @@ func TestWhichNodesCanRunAPod(t *testing.T) {
 		_, _ = slim(n)
 		if err := errors.Join(cluster.pods.Add(p), cluster.nodes.Add(n)); err != nil || cluster.Pods("shop/data")[0].CanRun("a") != c.want {
 			t.Errorf("%s: the answer is not %v (%v)", name, c.want, err)
+		}
+	}
+}
+
+func TestOnlyAGuardThatRunsCounts(t *testing.T) {
+	for name, change := range map[string]func(*core.Pod){
+		"runs":              func(*core.Pod) {},
+		"pending":           func(p *core.Pod) { p.Status.Phase = core.PodPending },
+		"evicted":           func(p *core.Pod) { p.DeletionTimestamp = new(meta.Now()) },
+		"no guard":          func(p *core.Pod) { p.Labels = nil },
+		"another node":      func(p *core.Pod) { p.Spec.NodeName = "b" },
+		"another namespace": func(p *core.Pod) { p.Namespace = "shop" },
+	} {
+		c := &Cluster{namespace: "urbd", pods: cache.NewIndexer(cache.MetaNamespaceKeyFunc, podIndexers), nodes: cache.NewIndexer(cache.MetaNamespaceKeyFunc, nil)}
+		p := &core.Pod{Namespace: "urbd", Labels: map[string]string{holdLabel: "spare"}, Spec: core.PodSpec{NodeName: "a"}, Status: core.PodStatus{Phase: core.PodRunning}}
+		change(p)
+		_, _ = slim(p) // It works in place, and never fails.
+		if err := errors.Join(c.pods.Add(p), c.nodes.Add(&core.Node{Name: "a"})); err != nil || c.Nodes()[0].LacksGuard == (name == "runs") {
+			t.Errorf("%s: the node is %+v (%v)", name, c.Nodes(), err)
 		}
 	}
 }
