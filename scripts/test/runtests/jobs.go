@@ -196,7 +196,7 @@ var jobs = []job{
 	{
 		name: "chart-test", about: "the Helm chart before helm and a kube-apiserver, from the folder KUBE_BIN",
 		variables: []variable{{"KUBE_BIN", ""}},
-		commands:  []string{chartTest, "go -C cmd/urbd-csi test -count=1 -v -tags ecosystem -run ^TestChart ./internal/kube"},
+		commands:  []string{chartTest, "go -C ./cmd/urbd-csi/internal/kube test -count=1 -v -tags ecosystem -run ^TestChart ."},
 	},
 	{
 		name: "claims", about: "the life of Kubernetes' claims under three real kubelets",
