@@ -83,7 +83,7 @@ func onlyCauses(all []Finding) (causes []Finding) {
 // absorb makes a cause as bad as the worst of its consequences. A cause that is critical by itself says enough.
 func (f *Finding) absorb(consequences []Finding) {
 	saysEnough := f.Level == Critical
-	var effects []string
+	var effects, lastResorts []string
 	for _, c := range consequences {
 		if c.Kind != f.Kind && !slices.Contains(f.Consequences, c.Kind) {
 			f.Consequences = append(f.Consequences, c.Kind)
@@ -91,7 +91,8 @@ func (f *Finding) absorb(consequences []Finding) {
 		if c.effect != "" && !saysEnough && !slices.Contains(effects, c.effect) {
 			effects = append(effects, c.effect)
 		}
-		if c.lastResort != "" {
+		if c.lastResort != "" && !slices.Contains(lastResorts, c.lastResort) {
+			lastResorts = append(lastResorts, c.lastResort)
 			f.Next = strings.TrimSuffix(f.Next, ".") + ". " + c.lastResort
 		}
 		if c.Level > f.Level {

@@ -100,6 +100,9 @@ func (j *judge) logged() {
 	for _, e := range j.log {
 		text := fmt.Sprintf("At %s the daemon has logged: %s", prose.Date(uint64(e.Last)), sentence(e.Text))
 		if e.Topic == logbook.Stranger {
+			if j.isPeerAddress(e.From) {
+				continue
+			}
 			text = turnedAway(e)
 		}
 		if e.Count > 1 {
@@ -137,9 +140,21 @@ func turnedAway(e logbook.Entry) string {
 // stranger returns the entry of an address that a listener has turned away since a date.
 func (j *judge) stranger(since uint64) (e logbook.Entry, found bool) {
 	for _, e := range j.log {
-		if e.Topic == logbook.Stranger && uint64(e.Last) >= since {
+		if e.Topic == logbook.Stranger && uint64(e.Last) >= since && !j.isPeerAddress(e.From) {
 			return e, true
 		}
 	}
 	return e, false
+}
+
+// isPeerAddress reports whether a path has an address. A listener turns that away too, while no attempt waits for that peer.
+func (j *judge) isPeerAddress(address string) bool {
+	for i := range j.r.Connections {
+		for _, p := range j.r.Connections[i].Paths {
+			if p.PeerAddr.Addr().Unmap().WithZone("").String() == address {
+				return true
+			}
+		}
+	}
+	return false
 }

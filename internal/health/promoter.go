@@ -145,30 +145,12 @@ func (j *judge) serviceStatus(s *Service, journal Command) {
 		f.Reason, f.Doing = "No node in reach runs the service.", "A promoter starts it as soon as its node can be promoted."
 		f.Advise(fmt.Sprintf("If this lasts, 'urbdadm service %s' shows what keeps each node from that.", j.r.Name))
 	}
-	if f.Level == Critical && f.Kind == ServiceDown && status.Phase == servicefile.Standby {
-		if f.lastResort = j.forcingTheService(status); f.lastResort != "" {
+	if f.Level == Critical && f.Kind == ServiceDown && status.Phase == servicefile.Standby && (!j.r.Facts.MayPromote || status.Obstacle != "") {
+		if f.lastResort = j.forcingThisNode(); f.lastResort != "" {
 			f.Next += " " + f.lastResort
 		}
 	}
 	j.add(f)
-}
-
-// forcingTheService says how this node can serve without the nodes that are away. It returns "" if a promoter needs no
-// help, if a Primary is known to be alive, or if this node lacks whole data or a peer has better ones.
-func (j *judge) forcingTheService(status *servicefile.Status) string {
-	isBest := func(v *volume) bool {
-		return v.Info.DiskState >= genl.Outdated && (v.good() || len(v.goodPeers()) == 0) && len(v.names(peer.followsPrimary)) == 0
-	}
-	if !j.allVolumes(isBest) || j.r.Facts.MayPromote && status.Obstacle == "" {
-		return ""
-	}
-	away := j.volumes[0].names(func(p peer) bool { return !p.connected() && !p.client() })
-	if len(away) == 0 {
-		return ""
-	}
-	names := prose.List(away, "and")
-	return fmt.Sprintf("If you cannot get %s back, make sure that the power is off there, and run 'urbdadm primary --force %s' on %s. "+
-		"The service then starts here. That gives up whatever was written without this node.%s", names, j.r.Name, j.Node, j.backupBeforeForce())
 }
 
 // MayStop returns what stopping this node would cost the service, and what is worth knowing. s may be nil.

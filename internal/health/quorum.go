@@ -216,6 +216,8 @@ func (j *judge) noQuorum(v *volume) {
 	if j.hasSteppedAside(v) {
 		f.Level = Warning
 		f.effect += " This node cannot be promoted, and the other nodes go on without its vote."
+	} else {
+		f.lastResort = j.forcingThisNode()
 	}
 	j.add(f)
 }

@@ -12,7 +12,7 @@ import (
 
 // This file knows the causes for which a connection is down, and what to do about each.
 
-// A remedy is what an administrator can do about a cause. RESOURCE and PEER stand for names.
+// A remedy is what an administrator can do about a cause. RESOURCE and PEER stand for names, and SELF for that of this node.
 type remedy struct {
 	do       string
 	commands []string // Each begins with HERE or PEER, for the node to run it on.
@@ -58,8 +58,8 @@ var remedies = map[state.Cause]remedy{
 	state.CauseTLSHandshake:        {"Both nodes need 'tls yes', and in tlshd.conf a certificate with their host name that the other trusts.", []string{"HERE urbdadm doctor RESOURCE", "PEER urbdadm doctor RESOURCE"}},
 	state.CauseAuthentication:      {"Make shared-secret and cram-hmac-alg the same on both nodes.", adjustBoth},
 	state.CauseStranger:            {"Another machine may have the address of PEER. Go on only if you have made sure that it is PEER: this node's file of keys is damaged, or you have replaced PEER, emptied its /var/lib/urbd, or given it kernel DRBD, urbd 0.5 or 'tls no'.", []string{"HERE urbdadm accept-peer RESOURCE:PEER"}},
-	state.CauseUnknownToPeer:       {"If this machine has been retired, leave it so. If it is new or has lost /var/lib/urbd, PEER has to accept it.", askPeer},
-	state.CauseWitnessRefuses:      {"Read the log of the witness. If it has lost its folder or the token, get a new token there with 'urbd witness token SITE', and run here: urbdadm apply RESOURCE --witness HOST:PORT --token TOKEN", nil},
+	state.CauseUnknownToPeer:       {"If this machine has been retired, leave it so. If it is new or has lost /var/lib/urbd, or if a peer's file of keys is damaged, run 'urbdadm accept-peer RESOURCE:SELF' on PEER.", askPeer},
+	state.CauseWitnessRefuses:      {"If this server has been removed or replaced, run 'urbdadm destroy RESOURCE' here, which then cleans only this node. Otherwise read the log of the witness. If it has lost its folder or the token, get a new token there with 'urbd witness token SITE', and run here: urbdadm apply RESOURCE --witness HOST:PORT --token TOKEN", nil},
 	state.CauseWitnessSilent:       {"Check that the witness runs, and that 'urbd witness list' there names the address and port of this node. 'urbd witness call SITE HOST:PORT ...' sets them.", nil},
 	state.CauseRemoved:             {"PEER has gone on without this node.", []string{"HERE urbdadm health RESOURCE"}},
 	state.CauseOwnDiskTooSmall:     {"Grow the disk on this node, or replace it by a larger one.", adjustBoth},
@@ -114,7 +114,7 @@ func (r remedy) fill(resource, node string, peers []string) (text string, comman
 	if len(peers) > 1 {
 		text = strings.ReplaceAll(text, "PEER is", "PEER are")
 	}
-	return strings.NewReplacer("RESOURCE", resource, "PEER", names).Replace(text), commands
+	return strings.NewReplacer("RESOURCE", resource, "PEER", names, "SELF", node).Replace(text), commands
 }
 
 // NextStepFor says what to do about the cause for which a connection is down, or "" if that is not known.
@@ -123,5 +123,6 @@ func NextStepFor(resource string, c *control.Connection) string {
 	if !found {
 		return ""
 	}
+	r.do = strings.ReplaceAll(r.do, "SELF", "NODE") // The name of this node is not known here.
 	return adviceText(r.fill(resource, thisNode, []string{cmp.Or(c.Net.Name, "the peer")}))
 }

@@ -298,9 +298,7 @@ func (j *judge) noGoodData(v *volume) {
 		f.Advise(fmt.Sprintf("%s has data.", withData[0]), j.askOn(withData[0]))
 	case len(v.awayDisks()) > 0:
 		f.Advise(fmt.Sprintf("Bring %s back.", prose.List(v.awayDisks(), "or")))
-		if !v.blank() && v.Info.DiskState > genl.Inconsistent && !slices.ContainsFunc(v.peers, peer.followsPrimary) {
-			f.Risk += " " + lastResort
-		}
+		f.lastResort = j.forcingThisNode()
 	case len(v.away()) > 0 && len(withData) > 0: // A Primary without a disk keeps the disks from knowing that they are current.
 		f.Advise(fmt.Sprintf("Bring %s back.", prose.List(v.away(), "or")))
 		f.causes = append(f.causes, absence)

@@ -65,3 +65,12 @@ func TestAWitnessIsLookedForAtItsOwnAddress(t *testing.T) {
 		t.Errorf("the next step is %q", got)
 	}
 }
+
+func TestAReplacedServerIsToldToCleanUp(t *testing.T) {
+	s := newScene(3)
+	s.gamma.Net.Witness = "far:7788"
+	lose(s.gamma, genl.Connecting, state.CauseWitnessRefuses)
+	if got := adviceOf(s.judge()); !strings.HasPrefix(got, "If this server has been removed or replaced, run 'urbdadm destroy r0' here") {
+		t.Errorf("the next step is %q", got)
+	}
+}

@@ -56,6 +56,27 @@ func TestApply_FromTheLastDisk(t *testing.T) {
 	}
 }
 
+// The last disk has missed a write. Only commands that health names are used.
+func TestHealthLeadsBackFromAnOldDisk(t *testing.T) {
+	w := newWorkshop(t, threeNodes, "alpha", "beta", "gamma")
+	alpha, beta, gamma := w.Nodes[0], w.Nodes[1], w.Nodes[2]
+	data := noise(1, 4096)
+	write(t, alpha, 1, 16*mib, data)
+	beta.Run("urbdadm", "down", "demo")
+	write(t, alpha, 1, 16*mib, noise(2, 4096))
+	w.reinstall(alpha)
+	w.reinstall(gamma)
+	beta.Run("urbdadm", "up", "demo")
+
+	awaitOutput(t, beta, "urbdadm health demo", "run 'urbdadm primary --force demo' on beta")
+	beta.Run("urbdadm", "primary", "--force", "demo")
+	awaitOutput(t, beta, "urbdadm health demo", "give 'urbdadm apply demo' all nodes")
+	w.primary = beta
+	w.apply(beta, threeNodes)
+	w.awaitRecord()
+	expectBlock(t, beta, 16*mib, data)
+}
+
 func TestNewStart_OnOneMachine(t *testing.T) {
 	w := newWorkshop(t, "alpha:/dev/sdb beta:/dev/sdb", "alpha", "beta", "gamma")
 	alpha := w.Nodes[0]

@@ -170,6 +170,7 @@ func TestReplacedServerComesBack(t *testing.T) {
 	beta.Boot()
 	beta.Run("urbdadm", "up", "demo")
 	awaitOutput(t, beta, "urbdadm health demo", "it has been removed or replaced")
+	awaitOutput(t, beta, "urbdadm health demo", "urbdadm destroy demo")
 	beta.Run("urbdadm", "primary", "--force", "demo")
 	beta.Kill()
 	if list := far.Run("urbd", "witness", "list", "--state", "/run/witness"); !regexp.MustCompile(`VOLUMES\nsite +demo +\w+ +2 +1\s*$`).MatchString(list) {
