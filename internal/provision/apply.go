@@ -119,6 +119,11 @@ func (c *change) carryOut() error {
 	if err := c.prepareGrowth(); err != nil {
 		return err
 	}
+	if !c.onlyWitness() {
+		if err := c.acceptPeers(); err != nil {
+			return err
+		}
+	}
 	for i, stage := range c.stages {
 		// Like a copy, a node that can take the service and the backup over is added before one is taken away.
 		if stage.Change >= reshape.ReplaceDisk && c.stages[i-1].Change < reshape.ReplaceDisk {

@@ -126,6 +126,7 @@ func (a *agent) inspect(q *changeRequest) (*inspection, error) {
 	if found.State, err = a.state(); err != nil {
 		return nil, err
 	}
+	found.Keys = a.readKeys(found.Definition) // The question for the state has had the daemon write lost files back.
 	if h := found.Definition.host(s.Name); h != nil {
 		found.Named = respell(found.Named, h.Volumes)
 	}

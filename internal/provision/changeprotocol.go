@@ -14,7 +14,7 @@ const (
 	stepLock    step = "lock"    // waits for the end of an earlier run, and keeps later ones out
 	stepEnrol   step = "enrol"   // enables the units of a node that is about to get its file
 	stepUnvote  step = "unvote"  // removes votes and other files that are left over from an earlier membership
-	stepAccept  step = "accept"  // forgets the key of a node that joins, which may have been installed anew
+	stepAccept  step = "accept"  // forgets the key of a node that joins, or that has another key by now
 	stepPrepare step = "prepare" // makes meta data on a new disk
 	stepPart    step = "part"    // ends the connection to the witness
 	stepWrite   step = "write"   // writes the file
@@ -69,6 +69,7 @@ type inspection struct {
 	Definition  *definition       // It is nil if the configuration lacks the resource.
 	State       *control.Resource // It is nil if the resource is not up.
 	Kept        *leftovers        `json:",omitempty"` // It is nil if the node has 0.5, which neither tells of saved blocks nor wipes them.
+	Keys        *keyring          `json:",omitempty"` // It is nil if the node has 0.5, or lacks the resource.
 	HasService  bool
 	ServiceMode servicefile.Mode // It is empty without a service that can be read.
 	HasBackup   bool             // It repeats a backup of the resource.

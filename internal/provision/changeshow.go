@@ -51,6 +51,7 @@ func (c *change) show() {
 	if c.hasService() {
 		fmt.Fprintln(c.out, "The service stays where it is. New nodes get it before a node is removed, and need its units if they have a disk.")
 	}
+	c.showAcceptances()
 	c.showWitness()
 	if c.addsQuorum {
 		fmt.Fprintln(c.out, addsQuorumText)

@@ -73,6 +73,18 @@ func (k *OwnKey) WriteBack() error {
 	}
 }
 
+// PublicKey returns the public key that a node has stored, or nil. It changes no file.
+func PublicKey(roots kept.Roots) ed25519.PublicKey {
+	key, err := readKey(keyFile, kept.NodeKey.Path(roots[kept.VarLib]))
+	if err != nil {
+		key, err = readKey(keyCopy, kept.NodeKeyCopy.Path(roots[kept.Run]))
+	}
+	if err != nil {
+		return nil
+	}
+	return key.Public().(ed25519.PublicKey)
+}
+
 // beginLook returns the key that is known now, and the look that is under way. That is nil if the daemon has no folder.
 func (k *OwnKey) beginLook() (ed25519.PrivateKey, context.Context) {
 	k.mu.Lock()
