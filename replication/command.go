@@ -44,7 +44,7 @@ const (
 	CmdNewCurrentUUID // Vol, ClearBitmap, Force (force-resync)
 	CmdVerify         // Peer, Vol, Start, Stop
 	CmdResyncAfter    // Vol, Force. With Force, the volume's resyncs wait for another resync.
-	CmdResize         // Vol, Size, Force (assume peer has space), NoResync (assume clean), Capacity, Asked, IsTrial, KeepsSize
+	CmdResize         // Vol, Size, Force (assume peer has space), NoResync (assume clean), Capacity, Asked, IsTrial, KeepsSize, KeepsData, Zeroes, IsZeroing
 	// Vol, Force, Block. With Force, the volume has a block device that cannot be resized. Without, it has
 	// none any more.
 	CmdPin
@@ -63,6 +63,7 @@ const (
 	CmdSeal          // Vol, Seal, Capacity, which has the present layout. The Reply waits until the seal is stable.
 	CmdRenewLeases   // A Primary asks for its leases as a read would. VolumeFacts.ConfirmedAt has the result.
 	CmdUsers         // Users. It is news of the applications that have a volume of a Secondary open.
+	CmdLimitRoom     // Vol, Size, Zeroes. The disk offers no more than Size from now on. The Reply waits until that is stable.
 )
 
 // Shown describes the data that applications saw on a volume.
@@ -107,6 +108,9 @@ type Command struct {
 	IsTrial     bool   // For resize: only make the checks that come before any change.
 	KeepsSize   bool   // For resize: only move the meta data. A peer that has asked goes on waiting.
 	InUse       bool   // With Asked: the backing device has more room, but the block device is in use and cannot grow.
+	KeepsData   bool   // For resize: no disk zeroes its new room.
+	Zeroes      bool   // For resize: all disks zero their new room; see ResizeLater. For CmdLimitRoom: the added room is zero.
+	IsZeroing   bool   // For resize: our disk has not finished that yet.
 	Auto        bool   // For primary: an opener of the device wants the promotion, not an administrator.
 	Undo        bool   // For secondary: undo the last promotion, which failed before anybody could open a device.
 	Block       uint32 // The logical block size of the existing block device, in bytes.
@@ -165,6 +169,8 @@ type Attach struct {
 	MaxSize unit.Sector  // The usable size of the device, in sectors.
 	Spare   []uint64     // Optional memory for a larger bitmap. Without it, a growing bitmap finds its own.
 	Tally   actlog.Tally // What the activity log on disk has counted.
+
+	ZeroedFrom unit.Sector // If it is not 0, the shell has just zeroed the disk from there up to Super.RoomLimit.
 }
 
 // MetaPages is how many 4 KiB pages Attach.Pages needs.
@@ -188,6 +194,11 @@ type Resize struct {
 	// TooSmall says that nobody resizes the volume, but that a peer needs the room of our disk's checksums. The answer
 	// is then a CmdSeal that gives them up.
 	TooSmall bool
+	// HasGrown says that nobody resizes the volume, but that it has Size on a peer already. The answer is then a CmdLimitRoom.
+	HasGrown bool
+
+	// These three are Zeroes, KeepsData and NoResync of the peer's command.
+	Zeroes, KeepsData, AssumesClean bool
 }
 
 // Knock tells the shell that a request is waiting on a Secondary. The answer is one CmdAdmit. If the request

@@ -105,6 +105,8 @@ func (c *Core) onVolumeCommand(cmd *Command) {
 		d.adminNewCurrent(cmd)
 	case CmdResize:
 		d.resize(cmd)
+	case CmdLimitRoom:
+		d.limitRoom(cmd)
 	case CmdSeal:
 		d.changeSeal(cmd)
 	case CmdAdmit:

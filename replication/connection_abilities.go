@@ -164,6 +164,9 @@ func (n *Connection) answersLooks() bool { return n.peerIsUrbd() && !n.onlyCarri
 // its disk is as it was when the disks parted; see disk_doubt.go.
 func (n *Connection) answersQuestions() bool { return n.answersLooks() && n.release >= release.Level06 }
 
+// zeroesRoom reports whether the peer knows wire.DDSFIfZeroed; see size_zeroes.go.
+func (n *Connection) zeroesRoom() bool { return n.peerIsUrbd() && n.release >= release.Level06 }
+
 // TradesNotes reports whether P_NOTE passes between us and a peer. A witness has no part in that, because notes tell of a site's affairs.
 func (c *Core) TradesNotes(node uint8) bool {
 	n := c.connOf(node)

@@ -31,6 +31,7 @@ type Device struct {
 	bad     badblocks.List // Where it has failed to read.
 	limits  QueueLimits
 	maxSize unit.Sector // The size that the backing device offers (m_size).
+	ready   readyRoom   // How much of that may be offered to the peers.
 	pinned  unit.Sector // The size of a block device that cannot be resized, or 0 if the volume is free to grow.
 	stuck   bool        // InUse was set in the shell's answer to the resize under vote: the device cannot grow.
 	block   uint32      // The logical block size of the block device, or 0 if it is not known.
@@ -140,6 +141,9 @@ type proposal struct {
 	rv    state.RV // The answer to the command, if the resize is not made.
 	text  string
 	then  func(state.RV, string)
+
+	skipsResync bool // The running transaction has wire.DDSFIfZeroed.
+	needsResync bool // Such a transaction has been refused.
 }
 
 // resizing is a resize that a command waits for.
@@ -160,9 +164,9 @@ func (d *Device) bits() unit.Bit { return unit.BitsFor(d.size) }
 // offer returns the largest size that this node can give the volume now.
 func (d *Device) offer() unit.Sector {
 	if d.pinned != 0 {
-		return min(d.maxSize, d.pinned)
+		return min(d.room(), d.pinned)
 	}
-	return d.maxSize
+	return d.room()
 }
 
 // inDevice checks that a range which a peer has sent is valid and lies within the volume.

@@ -280,6 +280,7 @@ func (d *Device) lacksShownData() bool {
 // adoptMetaData adopts the disk and the meta data that the shell has handed over.
 func (d *Device) adoptMetaData(a *Attach) {
 	d.limits, d.conf, d.maxSize = a.Limits, a.Conf, a.MaxSize
+	d.ready = readyRoom{limit: a.Super.RoomLimit, zeroedFrom: minNonZero(a.ZeroedFrom, a.Super.RoomLimit)}
 	d.userSize = a.Conf.DiskSize
 	d.forgetWritesInLostCache()
 	d.failing, d.errors, d.cache.failed = false, 0, false

@@ -41,7 +41,7 @@ func (d *Device) updateFlags() {
 	d.store.SyncIfChanged()
 }
 
-func flagIf[F ~uint32 | ~uint64](on bool, f F) F {
+func flagIf[F ~uint16 | ~uint32 | ~uint64](on bool, f F) F {
 	if on {
 		return f
 	}

@@ -194,6 +194,7 @@ func (d *Device) setSize(s unit.Sector) {
 		d.c.out.Trace = append(d.c.out.Trace, Transition{Kind: StSize, Vol: int(d.vol), Conn: -1,
 			Why: fmt.Sprintf("%d -> %d sectors", d.size, s)})
 		d.grewFrom, d.size = d.size, s
+		d.ready.zeroedFrom = max(d.ready.zeroedFrom, s)
 	}
 }
 
@@ -339,7 +340,11 @@ func (c *Core) onSizes(n *Connection, p *PeerDevice, ev *Event) error {
 		return fmt.Errorf("max_bio_size %d", s.MaxBioSize)
 	}
 	if p.needsRoomOfSums(s) {
-		p.giveWayForPeer()
+		p.giveWayForPeer(s)
+		return nil
+	}
+	if p.needsHeldRoom(s) {
+		p.releaseRoomForPeer(s)
 		return nil
 	}
 	roomBefore, optionBefore := p.peerSize, d.conf.DiskSize
@@ -394,7 +399,7 @@ func (c *Core) onSizes(n *Connection, p *PeerDevice, ev *Event) error {
 	dds := s.DDSFlags &^ wire.DDSFOfSender
 	if s.CSize == 0 && p.established() && c.cfg.AskSize && !n.usesTransactions() {
 		p.asked = asked{true, dds}
-		c.out.Resize = append(c.out.Resize, Resize{Vol: int(d.vol), Size: user})
+		c.out.Resize = append(c.out.Resize, d.askedOfShell(user, dds))
 		return nil
 	}
 	change := d.determineSize(dds&wire.DDSFForced != 0, dds&wire.DDSFNoResync != 0)

@@ -48,6 +48,9 @@ func (d *Device) resize(cmd *Command) {
 	case d.c.speaks9():
 		d.resizeCluster(cmd)
 		return
+	case cmd.IsZeroing && !cmd.Asked:
+		d.c.reply(cmd.ID, ResizeLater, "")
+		return
 	case !cmd.Asked:
 		d.userSize, d.conf.DiskSize = cmd.Size, cmd.Size
 	}
@@ -100,7 +103,7 @@ const outcomePatience = 5e9
 // answer only when the new size is known, because it then makes a block device of that size.
 func (d *Device) makeRoom(cmd *Command) {
 	c := d.c
-	d.stuck = cmd.InUse
+	d.stuck, d.ready.isZeroing = cmd.InUse, cmd.IsZeroing
 	d.takeCapacity(cmd, func() {
 		c.whenOrAt(c.now+outcomePatience, func() bool { return !d.beingResized() && len(c.nine.twoPC.Out) == 0 },
 			func() { c.reply(cmd.ID, state.SSSuccess, "") })

@@ -52,8 +52,9 @@ func (d *Device) prepareResize() {
 	}
 	t := c.transactions()
 	id := twopc.ID{Initiator: t.Self, TID: uint32(c.random()) | 1}
+	w.skipsResync = d.maySkipResync(w)
 	t.Begin(c.now, id.TID, twopc.Change{Volume: d.vol, Target: twopc.NoNode,
-		Resize: twopc.Resize{Is: true, UserSize: uint64(w.cmd.Size), Flags: w.cmd.dds()}}, twopc.Vote{Kind: twopc.Later})
+		Resize: twopc.Resize{Is: true, UserSize: uint64(w.cmd.Size), Flags: d.flagsOfProposal(w)}}, twopc.Vote{Kind: twopc.Later})
 	c.mayProceed = true
 	c.when(func() bool { return t.Tally().ID != id || t.LeftToUs() }, func() {
 		if t.Tally().ID == id {
@@ -106,9 +107,13 @@ func (d *Device) decideResize() {
 	w.rv, w.text = d.mayPropose()
 	switch {
 	case !w.rv.OK():
+	case w.cmd.IsZeroing: // The transaction has only served to have the other disks begin too.
+		w.rv = ResizeLater
 	case d.resizeWaits():
 		t.Decide(twopc.Retry)
 		return
+	case w.skipsResync && !d.allVouchForZeroes(&votes):
+		w.needsResync = true
 	case votes.Kind == twopc.No && minNonZero(d.offer(), w.cmd.Size) == size:
 		// The size is to stay as it is, so the refusal of a node that cannot resize does not matter.
 	case votes.Kind != twopc.Yes:
@@ -183,11 +188,11 @@ func (c *Core) tryResize(m *twopc.Message) twopc.Vote {
 	}
 	id, d := m.ID, c.device(m.Change.Volume)
 	if d != nil {
-		d.stuck = false
+		d.stuck, d.ready.isZeroing = false, false
 	}
 	if d != nil && c.cfg.AskSize && d.disk >= state.Inconsistent && !d.bitmapInUse() && !d.store.IsMoving() && d.sizing == (sizing9{}) {
 		d.sizing.measuring = true
-		c.out.Resize = append(c.out.Resize, Resize{Vol: int(d.vol), Size: unit.Sector(m.Change.Resize.UserSize)})
+		c.out.Resize = append(c.out.Resize, d.askedOfShell(unit.Sector(m.Change.Resize.UserSize), m.Change.Resize.Flags))
 	}
 	over := func() bool { return c.nine.twoPC.Tally().ID != id }
 	// We must not vote from within this call, because the transaction does not wait for our vote yet.
@@ -228,8 +233,10 @@ func (c *Core) voteOnResize(d *Device) {
 		t.Offer(twopc.Vote{Kind: twopc.Yes}, uint64(d.size))
 	case d == nil || d.disk < state.Inconsistent:
 		t.Offer(twopc.Vote{Kind: twopc.Yes}, anyRoom)
-	case d.resizeWaits():
+	case d.resizeWaits() || d.ready.isZeroing:
 		t.Decide(twopc.Retry)
+	case t.Tally().Change.Resize.Flags&wire.DDSFIfZeroed != 0 && !d.hasZeroedRoom():
+		t.Decide(twopc.No)
 	default:
 		room := d.offer()
 		if d.hidesMissingDisk() {
@@ -269,7 +276,9 @@ func (c *Core) resizeEnded(o *twopc.Out) {
 	}
 	switch w := d.sizing.own; {
 	case w == nil || o.Initiator != int(c.cfg.NodeID):
-	case o.Kind == twopc.Abort && o.Why == twopc.Retry:
+	case o.Kind == twopc.Abort && o.Why == twopc.Retry && w.cmd.Zeroes:
+		d.proposed(ResizeLater, "")
+	case o.Kind == twopc.Abort && (o.Why == twopc.Retry || w.skipsResync && w.needsResync):
 		w.tries = min(w.tries+1, 5)
 		c.whenOrAt(c.now+int64(c.random()%1e8)<<w.tries, func() bool { return false }, func() { c.when(c.nine.free, d.prepareResize) })
 	default:
@@ -281,7 +290,7 @@ func (c *Core) resizeEnded(o *twopc.Out) {
 func (d *Device) commitSize(o *twopc.Out) {
 	size, asked := unit.Sector(o.Size), o.Change.Resize
 	disk := d.disk >= state.Negotiating
-	if size == 0 || size > anyRoom || size < d.size && d.c.inUse() || disk && (size > d.maxSize || d.store.IsMoving()) {
+	if size == 0 || size > anyRoom || size < d.size && d.c.inUse() || disk && (size > d.room() || d.store.IsMoving()) {
 		for _, p := range d.peerDevices() {
 			if p != nil && p.conn.usable() {
 				p.conn.fail(state.ProtocolError, state.CauseProtocolError, fmt.Sprintf("volume %d can't follow %s from %d to %d sectors", d.vol, d.c.nameOf(uint8(o.Initiator)), d.size, size))

@@ -68,7 +68,7 @@ func (p *PeerDevice) flagsAboutSums() (dds uint16) {
 	if !p.conn.knowsSums() {
 		return 0
 	}
-	if d.keepsRoomForSums() {
+	if d.keepsRoomForSums() || d.holdsRoomBack() {
 		dds |= wire.DDSFHasSums
 	}
 	if d.disk >= state.Outdated || d.c.role == state.Primary {
@@ -103,8 +103,11 @@ func (p *PeerDevice) needsRoomOfSums(s *wire.Sizes) bool {
 }
 
 // giveWayForPeer asks the shell to give up the checksums, and connects anew when it has had the time for that.
-func (p *PeerDevice) giveWayForPeer() {
-	c := p.dev.c
-	c.out.Resize = append(c.out.Resize, Resize{Vol: int(p.dev.vol), TooSmall: true})
+func (p *PeerDevice) giveWayForPeer(s *wire.Sizes) {
+	c, needed := p.dev.c, s.CSize
+	if p.promisesRoomOfSums() {
+		needed = max(needed, s.DSize)
+	}
+	c.out.Resize = append(c.out.Resize, Resize{Vol: int(p.dev.vol), Size: needed, TooSmall: true})
 	p.conn.endForMisfit(misfit{objection: objection{state.CauseAnew, "The peer needs the room that our disk keeps for checksums"}, mayGrow: true})
 }

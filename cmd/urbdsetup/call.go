@@ -210,6 +210,9 @@ func (c *call) flag(f flag, value string) error {
 	if f.name == "overwrite-data-of-peer" {
 		c.fields = append(c.fields, genl.FieldValue{Number: 1, Value: true}) // --force, as it was called once
 	}
+	if f.name == "keep-data" {
+		c.fields = append(c.fields, genl.FieldValue{Number: 40, Value: true}) // ResizeParms.KeepData
+	}
 	if f.name == "verbose" {
 		value = c.given[f.name] + "v" // -vv says more than -v
 	}

@@ -77,12 +77,39 @@ const (
 func (t *tool) request(c *call) (*genl.Message, error) {
 	m, waited := c.message(), time.Duration(0)
 	for pause := retryFirst; ; pause *= 2 {
-		reply, err := t.client.Do(m)
+		reply, err := t.doAfterZeroing(m)
 		if err != nil || reply.Code() != genl.SSInTransientState || waited >= retryTotal {
 			return reply, err
 		}
 		time.Sleep(pause)
 		waited += pause
+	}
+}
+
+// How often a resize is repeated while a disk is being zeroed, and how often it says so.
+const (
+	zeroingPause  = 2 * time.Second
+	zeroingReport = 30 * time.Second
+)
+
+// doAfterZeroing repeats a request for as long as the daemon says that a disk is being zeroed.
+func (t *tool) doAfterZeroing(m *genl.Message) (*genl.Message, error) {
+	reported := time.Now().Add(zeroingPause - zeroingReport)
+	advice := " To use the room at once as it is, interrupt the command and repeat it with --keep-data."
+	for pause := retryFirst; ; pause = min(2*pause, zeroingPause) {
+		reply, err := t.client.Do(m)
+		if err != nil || reply.Code() != genl.SSConcurrentStChg {
+			return reply, err
+		}
+		var said genl.CfgReply
+		if _, err := reply.Get(&said); err != nil || said.Cause != state.CauseZeroing {
+			return reply, nil
+		}
+		if time.Since(reported) > zeroingReport {
+			fmt.Fprintln(t.err, strings.Join(said.InfoText, " ")+advice)
+			reported, advice = time.Now(), ""
+		}
+		time.Sleep(pause)
 	}
 }
 

@@ -40,6 +40,7 @@ var (
 	waitFlags = []flag{{"wfc-timeout", 't', getopt.Required}, {"degr-wfc-timeout", 'd', getopt.Required},
 		{"outdated-wfc-timeout", 'o', getopt.Required}, {"wait-after-sb", 'w', getopt.Optional}}
 	forgetFlags = []flag{{"keep-record", 0, getopt.None}, {"only-key", 0, getopt.None}}
+	resizeFlags = []flag{{"keep-data", 0, getopt.None}}
 	peerOld     = []flag{{"overwrite-data-of-peer", 'o', getopt.None}}
 )
 
@@ -91,7 +92,7 @@ func init() {
 		{name: "disconnect", summary: "Unconnect from a peer host.",
 			args: peerArgs, run: change, request: genl.CmdDisconnect, options: genl.DisconnectOptions, doneWithoutDaemon: true},
 		{name: "resize", summary: "Reexamine the lower-level device sizes to resize a replicated device.",
-			args: minorArg, run: change, request: genl.CmdResize, options: genl.ResizeOptions,
+			args: minorArg, run: change, request: genl.CmdResize, options: genl.ResizeOptions, flags: resizeFlags,
 			examples: []string{"resize 0", "resize 0 --size=10G --assume-clean"}},
 		{name: "resource-options", summary: "Change the resource options of an existing resource.",
 			args: resourceArg, run: change, request: genl.CmdResourceOpts, options: genl.ResourceOptions, setDefaults: true},

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"html"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/urbd/urbd/control/genl"
@@ -134,7 +135,7 @@ func (t *tool) xmlHelp(args []string) int {
 		t.xmlOption(&o)
 	}
 	for _, f := range cmd.flags {
-		if f.name != "overwrite-data-of-peer" && f.name != "watch" && f.name != "keep-record" && f.name != "only-key" { // DRBD lists no such
+		if !slices.Contains([]string{"overwrite-data-of-peer", "watch", "keep-record", "only-key", "keep-data"}, f.name) { // DRBD lists no such
 			fmt.Fprintf(t.out, "\t<option name=\"%s\" type=\"%s\">\n\t</option>\n", f.name, []string{"flag", "string", "string"}[f.arg])
 		}
 	}

@@ -18,6 +18,7 @@ const (
 
 	// ChecksumsOffer has a disk get checksums as soon as it has the room, unless they were declined. It also holds for the
 	// volume's next disks. urbdadm sends it, and the tools for DRBD do not, because their callers count on DRBD's sizes.
+	// These disks also zero new room before the volume grows over it.
 	ChecksumsOffer
 
 	// ChecksumsMove is ChecksumsOffer, and also moves the checksums of a disk that has grown. The volume keeps its size.

@@ -115,6 +115,9 @@ type DeviceFacts struct {
 	// WantsSums says that the disk keeps checksums, or gets them when urbdadm grows the volume.
 	WantsSums bool `nla:"55,wants_sums"`
 
+	// LeftToZero is how much of the disk's new room is still being zeroed.
+	LeftToZero uint64 `nla:"80,left_to_zero,omitzero"`
+
 	// Unreadable has the first sector and the length of the first ranges that the disk has failed to read, and has not read
 	// since. UnreadableCount counts all such ranges.
 	Unreadable      [32]uint64 `nla:"19,unreadable,omitzero"`

@@ -80,6 +80,10 @@ type ResizeParms struct {
 	NoResync     bool   `nla:"3,no_resync"`      // --assume-clean
 	ALStripes    uint32 `nla:"4,al_stripes"`     // 0 is unchanged
 	ALStripeSize uint32 `nla:"5,al_stripe_size"` // KiB, 0 is unchanged
+
+	// These two are urbd's own.
+	KeepData bool `nla:"40,keep_data,omitzero"` // --keep-data: the new room is not zeroed.
+	OnlyRoom bool `nla:"41,only_room,omitzero"` // This node's disk begins to get its room ready, and the volume keeps its size.
 }
 
 // StartOVParms is struct start_ov_parms: the range of an online verify, in sectors.

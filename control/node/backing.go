@@ -128,6 +128,7 @@ func (r *resource) attachOpened(ctx context.Context, v *volume, o *openedDisk) c
 		b.MD.Super.DeviceUUID, b.Attach.Super.DeviceUUID = admission.Stamp, admission.Stamp
 		b.MD.Super.LastUsedByUrbd, b.Attach.Super.LastUsedByUrbd = true, true
 	}
+	zeroing := r.limitRoomAtAttach(v, b, r.isServing() && !o.isReturning)
 	e, stamp := r.currentEngine(), b.MD.Super.DeviceUUID
 	attachDisk := e.AttachDisk
 	if o.isReturning {
@@ -157,6 +158,7 @@ func (r *resource) attachOpened(ctx context.Context, v *volume, o *openedDisk) c
 	r.noteSize(v, b)
 	r.rememberDisk(v, admission)
 	r.writeMinorFile(v)
+	r.growWhenZeroed(v, zeroing, 0)
 	return res
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/engine"
 	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/replication/uuid"
 	"github.com/urbd/urbd/transport/wire"
 )
@@ -75,6 +76,11 @@ func (r *resource) examine(used map[uint32]bool) control.Resource {
 	}
 	for i := range s.Devices {
 		r.addBadSectorFacts(&out, &s.Devices[i])
+	}
+	for _, v := range r.volumeList() {
+		if d, z := out.Device(v.number), r.zeroingOf(v); d != nil && z != nil {
+			d.Facts.LeftToZero = uint64(unit.SectorsOf(z.Left()))
+		}
 	}
 	for i := range s.Conns {
 		if c := out.Connection(uint32(s.Conns[i].Peer)); c != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/urbd/urbd/internal/stored"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/md/mdfile"
+	"github.com/urbd/urbd/replication/unit"
 )
 
 // noteSize stores the size of a backing device with internal meta data. If the device grows while it is
@@ -47,6 +48,12 @@ func (r *resource) findMeta(v *volume, c *control.DiskConf, at mdfile.Place, why
 		return nil, err
 	}
 	r.log.Info().Uint32("volume", v.number).Uint64("from", f.Capacity).Uint64("to", at.Capacity).Msg("the backing device has grown: its meta data move to the end")
+	if f.Super.RoomLimit == 0 && v.offersSums.Load() { // No program can have used room that the meta data have not made way for.
+		f.Super.RoomLimit = f.Layout.MaxData
+		if sums := f.StoredSums(); sums != nil {
+			f.Super.RoomLimit = unit.SectorsOf(sums.Start)
+		}
+	}
 	return lastknown.Move(f, at.Capacity)
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/control/node/bind"
 	"github.com/urbd/urbd/control/node/internal/certs"
 	"github.com/urbd/urbd/control/node/internal/frontend"
 	"github.com/urbd/urbd/control/node/internal/linkwatch"
@@ -76,6 +77,8 @@ type Node struct {
 	connector tcp.Connector // All resources share its listeners.
 	umh       umh.Runner    // It runs the handlers.
 	portsMu   sync.Mutex    // It is held during keepPorts.
+
+	wrapBlanker atomic.Pointer[func(bind.Blanker) bind.Blanker] // Tests set this to hold a zeroing up.
 
 	mu           sync.Mutex // It guards the next four fields.
 	viewListener io.Closer  // It is nil until the node has recovered.

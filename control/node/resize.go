@@ -19,17 +19,27 @@ import (
 
 // Resize implements control.Backend. If the kernel can resize a live block device, the device follows the
 // volume. On an older kernel the device is made anew, provided that nobody has it open. Otherwise nothing
-// changes.
+// changes. While a disk is being zeroed the answer has state.CauseZeroing, and the tool asks again. If the request waited, it
+// would hold up all other commands.
 func (n *Node) Resize(ctx context.Context, minor uint32, p genl.ResizeParms) control.Result {
 	return n.changeVolume(ctx, minor, func(r *resource, v *volume) control.Result {
-		res := r.resize(ctx, v, &p, false)
-		if res.Succeeded() {
-			r.keepSizeOption(v, p.Size)
-			r.commitChange()
-			res.Info = append(res.Info, r.warnIfSmaller(v, p.Size)...)
+		res := r.resizeAsTold(ctx, v, p)
+		if res.Code == resizeLater {
+			res.Cause, res.Info = state.CauseZeroing, []string{r.describeZeroing(v)}
 		}
 		return res
 	})
+}
+
+// resizeAsTold makes one attempt at an administrator's resize. The caller has the turn.
+func (r *resource) resizeAsTold(ctx context.Context, v *volume, p genl.ResizeParms) control.Result {
+	res := r.resize(ctx, v, &p, false)
+	if res.Succeeded() && !p.OnlyRoom {
+		r.keepSizeOption(v, p.Size)
+		r.commitChange()
+		res.Info = append(res.Info, r.warnIfSmaller(v, p.Size)...)
+	}
+	return res
 }
 
 // warnIfSmaller returns a warning if a volume is smaller than the size that was asked for, in sectors. That
@@ -65,7 +75,11 @@ const peerPatience = 10 * time.Second
 // this node's disk is.
 func (r *resource) onPeerResize(x replication.Resize) {
 	if x.TooSmall {
-		r.spawn(func() { r.giveUpSumsForPeer(x.Vol) })
+		r.spawn(func() { r.giveUpSumsForPeer(x) })
+		return
+	}
+	if x.HasGrown {
+		r.spawn(func() { r.keepRoomForPeer(x) })
 		return
 	}
 	r.spawn(func() {
@@ -80,7 +94,16 @@ func (r *resource) onPeerResize(x replication.Resize) {
 		if v == nil {
 			return
 		}
-		if res := r.resize(ctx, v, &genl.ResizeParms{Size: uint64(x.Size)}, true); !res.Succeeded() {
+		if x.Zeroes {
+			r.beginToLimitRoom(v, r.backingOf(v)) // If that fails, the disk has failed.
+		}
+		switch res := r.resize(ctx, v, &genl.ResizeParms{Size: uint64(x.Size), KeepData: x.KeepsData, NoResync: x.AssumesClean}, true); {
+		case res.Code == resizeLater:
+			r.command(r.life, &replication.Command{Kind: replication.CmdResize, Vol: x.Vol, Asked: true, IsZeroing: x.Zeroes})
+			if !x.Zeroes { // That peer does not come back.
+				r.growWhenZeroed(v, r.zeroingOf(v), x.Size)
+			}
+		case !res.Succeeded():
 			r.log.Warn().EmbedObject(logbook.Finding).Uint32("volume", v.number).Strs("why", res.Info).Msg("the peer resizes the volume, and we don't")
 			r.declinePeerResize(x.Vol, res.Code == genl.SSNotSupported) // That is the code of refusedResize.
 		}
@@ -112,22 +135,37 @@ func (r *resource) resize(ctx context.Context, v *volume, p *genl.ResizeParms, a
 	if err != nil {
 		return openFailed(err)
 	}
-	if asked { // The size is the peer's business. It has only said how much room to leave.
-		p = &genl.ResizeParms{}
-	}
 	if k.MaxSize < now && ring != b.MD.Super.Ring {
 		return control.Code(genl.ErrMDLayoutNoFit)
+	}
+	hadSums, zeroes := b.Sums != nil, !asked && b.MD.Super.RoomLimit != 0 && !p.KeepData && !p.NoResync
+	before := b.Zeroing()
+	switch res = r.readyRoom(v, b, k, p, asked); {
+	case r.backingOf(v) != b: // A forced detach does not wait for the turn.
+		return control.Code(genl.ErrNoDisk)
+	case res.Code == resizeLater && p.OnlyRoom:
+		return control.OK()
+	case res.Code == resizeLater && !asked && b.Zeroing() != before: // The other disks begin now too.
+		return r.command(ctx, &replication.Command{Kind: replication.CmdResize, Vol: int(v.number), Size: sectors(p.Size), Zeroes: true, IsZeroing: true})
+	case res.Code == resizeLater:
+		return res
+	case !res.Succeeded() || p.OnlyRoom:
+		res.Info = append(res.Info, r.resumeSumsAfterResize(v, b, hadSums)...)
+		return res
+	}
+	if asked { // The size is the peer's business. It has only said how much room to leave.
+		p = &genl.ResizeParms{}
 	}
 	removed := false
 	if v.dev != nil && r.isPrimary() && !r.n.canResize() && targetSize(k, p) != now {
 		if err := r.removeUnusedDevice(ctx, v); err != nil {
+			r.resumeSumsAfterResize(v, b, hadSums)
 			return r.refitDevice(ctx, v, v.dev == nil, r.refusedResize(err))
 		}
 		removed = true
 	}
 	cmd := &replication.Command{Kind: replication.CmdResize, Vol: int(v.number), Size: sectors(p.Size), Force: p.Force,
-		NoResync: p.NoResync, Capacity: k, Asked: asked}
-	hadSums := b.Sums != nil
+		NoResync: p.NoResync, KeepsData: p.KeepData, Zeroes: zeroes, Capacity: k, Asked: asked}
 	if res = r.fitSumsToResize(v, b, *cmd); !res.Succeeded() {
 		return r.refitDevice(ctx, v, removed, res)
 	}
@@ -139,6 +177,7 @@ func (r *resource) resize(ctx context.Context, v *volume, p *genl.ResizeParms, a
 	if res.Succeeded() || r.hasMetaDataAt(v, k) {
 		b.Adopt(k)
 		r.noteSize(v, b)
+		r.lowerRoomLimit(v, b)
 	}
 	res.Info = append(res.Info, r.resumeSumsAfterResize(v, b, hadSums)...)
 	return r.refitDevice(ctx, v, removed, res)
@@ -309,8 +348,10 @@ func (r *resource) measureGrownDisks(ctx context.Context) {
 		if was := b.Data.Size(); b.Data.Refresh() != nil || b.Data.Size() <= was {
 			continue
 		}
-		if res := r.resize(ctx, v, &genl.ResizeParms{}, true); !res.Succeeded() {
-			r.log.Warn().Uint32("volume", v.number).Strs("why", res.Info).Msg("the lower disk has grown, but its room is not used: run urbdadm resize")
+		if res := r.resize(ctx, v, &genl.ResizeParms{}, true); res.Code == resizeLater {
+			r.growWhenZeroed(v, b.Zeroing(), 0)
+		} else if !res.Succeeded() {
+			r.warnOfUnusedRoom(v, res.Info...)
 		}
 	}
 }

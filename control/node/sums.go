@@ -98,12 +98,14 @@ func (r *resource) resumeSums(v *volume, b *bind.Backing) control.Result {
 		return r.storeSeal(v, b, md.SealWanted, b.MD.Layout.MaxData)
 	}
 	seal := md.DrawSeal(rand.Uint64())
+	leaveRoomBeyond(b, unit.SectorsOf(area.Start))
 	if res := r.storeSeal(v, b, seal, unit.SectorsOf(area.Start)); !res.Succeeded() {
 		return res
 	}
 	if err := r.startSums(r.currentEngine(), v, b, mdfile.NewSums(area, seal)); err != nil {
 		return control.Fail(genl.ErrIntr, "%v", err)
 	}
+	r.lowerRoomLimit(v, b)
 	return control.OK()
 }
 
@@ -188,14 +190,14 @@ func (r *resource) logSumsGivenUp(v *volume) {
 }
 
 // giveUpSumsForPeer answers a replication.Resize with TooSmall. The core asks again at each attempt to connect.
-func (r *resource) giveUpSumsForPeer(number int) {
+func (r *resource) giveUpSumsForPeer(x replication.Resize) {
 	ctx, cancel := context.WithTimeout(r.life, peerPatience)
 	defer cancel()
 	if r.takeTurn(ctx) != nil {
 		return
 	}
 	defer r.endTurn()
-	v := r.volumeByNumber(number)
+	v := r.volumeByNumber(x.Vol)
 	if v == nil {
 		return
 	}
@@ -206,7 +208,7 @@ func (r *resource) giveUpSumsForPeer(number int) {
 	if b.Sums != nil {
 		r.logSumsGivenUp(v)
 	}
-	if r.stopSums(v, b, md.SealWanted).Succeeded() {
+	if r.stopSums(v, b, md.SealWanted).Succeeded() && r.keepRoom(v, b, min(x.Size, b.Room())).Succeeded() {
 		r.storeSeal(v, b, md.SealWanted, b.MD.Layout.MaxData)
 	}
 }

@@ -70,11 +70,12 @@ func (r *resource) measureForSums(v *volume, b *bind.Backing) (*replication.Capa
 		b.Data.Path(), (enough-has+mib-1)/mib, area.Start>>10, r.volumeName(v.number))
 }
 
-// offerSums has the disk of a volume, and the later ones, get checksums as soon as they have the room. b may be nil.
+// offerSums has the disk of a volume, and the later ones, get checksums as soon as they have the room. They also zero
+// their new room from now on. b may be nil.
 func (r *resource) offerSums(v *volume, b *bind.Backing) control.Result {
 	v.offersSums.Store(true)
-	if b == nil || !b.TakesOffer() {
-		return control.OK()
+	if res := r.beginToLimitRoom(v, b); !res.Succeeded() || b == nil || !b.TakesOffer() {
+		return res
 	}
 	return r.storeSeal(v, b, md.SealWanted, 0)
 }
@@ -129,6 +130,7 @@ func (r *resource) addSums(v *volume, b *bind.Backing) control.Result {
 // moveMetaData moves the meta data to the end of a disk that has grown. The volume keeps its size, so it may be in use on
 // any kernel.
 func (r *resource) moveMetaData(v *volume, b *bind.Backing, k *replication.Capacity) control.Result {
+	leaveRoomBeyond(b, k.MaxSize)
 	k.MaxSize = r.needsOf(v).Used
 	if res := r.command(r.life, &replication.Command{Kind: replication.CmdResize, Vol: int(v.number), Capacity: k, IsTrial: true}); !res.Succeeded() {
 		return res
@@ -175,5 +177,6 @@ func (r *resource) removeSums(v *volume, b *bind.Backing) control.Result {
 		return res
 	}
 	r.log.Info().Uint32("volume", v.number).Msg("the checksums of the disk were removed")
+	r.zeroRoomOfSums(v, b)
 	return succeedWith("The disk keeps no checksums any more. Once no disk does, the volume grows over their room.")
 }

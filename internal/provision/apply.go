@@ -205,6 +205,9 @@ func (c *change) prepare(p *participant, stage reshape.Stage) error {
 	}
 	for _, d := range t.newDisks {
 		q := changeRequest{Volume: d.volume, Slots: d.slots, Need: d.need, Sums: d.sums, Stamp: c.stamp(p, d.volume), Disk: d.data, MetaDisk: d.meta}
+		if !c.spec.KeepsRoom && p.session.Level >= release.Level06 {
+			q.ZeroesFrom = c.sizeOf(d.Number)
+		}
 		if _, err := p.do(stepPrepare, q); err != nil {
 			return err
 		}

@@ -83,8 +83,14 @@ func (a *agent) doChange(s step, q *changeRequest, r *changeReply) (err error) {
 		r.Scrub, err = a.beginScrub()
 	case stepSums:
 		err = a.prepareSums()
+	case stepZero:
+		r.LeftToZero, err = a.zeroRoom(q.KeepsRoom)
 	case stepResize:
-		err = run(a.self, "resize", a.job.Resource)
+		if q.KeepsRoom {
+			err = run(a.self, "resize", "--keep-data", a.job.Resource)
+		} else {
+			err = run(a.self, "resize", a.job.Resource)
+		}
 	case stepDown:
 		if err = errors.Join(service.RemoveHere(a.job.Resource), repeater.RemoveHere(a.job.Resource)); err == nil {
 			err = a.takeDown()
@@ -132,6 +138,7 @@ func (a *agent) inspect(q *changeRequest) (*inspection, error) {
 	}
 	found.Named = respell(found.Named, attachedVolumes(found.State))
 	found.Sector, found.Room = measureAttached(found.State)
+	found.Unmaps = unmapsRoom(found.State)
 	return found, nil
 }
 

@@ -110,7 +110,10 @@ func (a *agent) prepareDisk(q *changeRequest) error {
 		return errors.New("a disk has changed or come into use since the plan was made, and was left as it is. Check it with 'lsblk'")
 	}
 	dev, shape := disks.carrier(q.Slots)
-	if err := createMeta(dev, fitted(shape, q.Need), q.Stamp, q.Sums); err != nil {
+	if a.getsZeroedDisks() {
+		q.ZeroesFrom = 0
+	}
+	if err := createMeta(dev, fitted(shape, q.Need), q.Stamp, q.Sums, q.ZeroesFrom); err != nil {
 		return fmt.Errorf("making meta data on %s: %w", dev.Name(), err)
 	}
 	return nil

@@ -22,6 +22,7 @@ const (
 	stepForget  step = "forget"  // forgets the nodes that have left the file
 	stepScrub   step = "scrub"   // begins a scrub
 	stepSums    step = "sums"    // gives the new room of the disks to their checksums first
+	stepZero    step = "zero"    // has the disks zero their new room, and tells how much is left
 	stepResize  step = "resize"  // grows the volume
 	stepDown    step = "down"    // takes the resource down, also for the next boot
 	stepErase   step = "erase"   // erases the meta data, and wipes the saved blocks or sets them aside
@@ -45,6 +46,9 @@ type changeRequest struct {
 
 	Removed []string `json:",omitempty"` // stepWrite: these nodes leave the file, and cannot be told.
 
+	KeepsRoom  bool   `json:",omitzero"` // stepZero, stepResize: the new room is not zeroed.
+	ZeroesFrom uint64 `json:",omitzero"` // stepPrepare: the size of the volume. The daemon zeroes the rest of the disk.
+
 	Newcomer uint32 `json:",omitzero"` // stepAccept: its node-id
 
 	Sums *sumsWish `json:",omitempty"` // stepPrepare: nil for a disk without checksums
@@ -58,6 +62,7 @@ type changeReply struct {
 	Definition     *definition       // stepTry
 	Disk, MetaDisk *diskFacts        // stepExamine
 	Scrub          uint64            `json:",omitempty"` // stepScrub: its ID
+	LeftToZero     uint64            `json:",omitzero"`  // stepZero: in bytes
 	Notes          []string          // They are for the administrator.
 	Left           *leftovers        `json:",omitempty"` // stepErase: the blocks that were set aside. stepRemove: all that stays.
 }
@@ -75,6 +80,7 @@ type inspection struct {
 	HasBackup   bool             // It repeats a backup of the resource.
 	Sector      uint32           // The largest sector of the disks that are attached.
 	Room        uint64           // The bytes that the disk of the only volume has for it. It is 0 if no disk is attached.
+	Unmaps      bool             `json:",omitzero"` // That disk is known to zero new room without writing each block.
 
 	// Named has the disks of the request, under the names of the configuration where these are the same devices.
 	Named volume

@@ -115,7 +115,7 @@ func (c *change) details(s reshape.Stage) (lines []string) {
 	case reshape.Settle:
 		return lines
 	case reshape.Grow:
-		return append(c.growthDetails(), "Only the disk of "+s.Node+" counts as a good copy until the new space is synchronised.")
+		return append(c.growthDetails(), c.newSpaceDetails(s.Node)...)
 	}
 	p, t := c.find(s.Node), c.targets[s.Node]
 	if s.Change >= reshape.ReplaceDisk && c.isGood(p) {

@@ -157,12 +157,13 @@ func isHole(dev io.ReaderAt, at, length uint64) bool {
 }
 
 // createMeta writes fresh meta data, with checksums unless sums is nil. The stamp is in their superblock, which is written last.
-func createMeta(dev mdfile.Device, shape md.Shape, stamp uint64, sums *sumsWish) error {
+// Unless zeroesFrom is 0, the daemon zeroes the disk from that byte on before the volume may grow there.
+func createMeta(dev mdfile.Device, shape md.Shape, stamp uint64, sums *sumsWish, zeroesFrom uint64) error {
 	sb, err := md.New(md.V09, shape)
 	if err != nil {
 		return err
 	}
-	sb.DeviceUUID = stamp
+	sb.DeviceUUID, sb.RoomLimit = stamp, unit.SectorsOf(zeroesFrom)
 	place := mdfile.Place{Device: dev, Placement: shape.Placement, Capacity: shape.Capacity}
 	if sums == nil {
 		if shape.Placement == md.Internal {

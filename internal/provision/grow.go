@@ -71,6 +71,9 @@ func (c *change) prepareGrowth() error {
 			return err
 		}
 	}
+	if c.spec.KeepsRoom && c.cluster != nil && c.cluster.Grows { // Otherwise such a growth would zero the room.
+		return c.zeroRoom(c.keptDisks())
+	}
 	return nil
 }
 
@@ -82,19 +85,29 @@ func (a *agent) prepareSums() error {
 	return err
 }
 
+// hasGrown reports whether the volume has its new size on p, as far as the last refresh has shown.
+func (c *change) hasGrown(p *participant) bool {
+	return p.State != nil && len(p.State.Devices) == 1 && p.State.Devices[0].Stats.Size<<9+noticeableRoom > c.room()
+}
+
 // resize leaves a volume that has grown by itself, as it does when its last small disk is replaced.
 func (c *change) resize(p *participant) error {
 	layout := c.stages[len(c.stages)-1].Layout
+	var nodes []*participant
 	for _, m := range layout {
-		if err := c.refresh([]*participant{c.find(m.Name)}); err != nil {
-			return err
-		}
+		nodes = append(nodes, c.find(m.Name))
 	}
-	if p.State != nil && len(p.State.Devices) == 1 && p.State.Devices[0].Stats.Size<<9+noticeableRoom > c.room() {
-		return nil
+	if err := c.refresh(nodes); err != nil || c.hasGrown(p) {
+		return err
+	}
+	if err := c.zeroRoom(nodes); err != nil {
+		return err
+	}
+	if err := c.refresh(nodes); err != nil || c.hasGrown(p) {
+		return err
 	}
 	grow := func() error {
-		_, err := p.do(stepResize, changeRequest{})
+		_, err := p.do(stepResize, changeRequest{KeepsRoom: c.spec.KeepsRoom && canZeroRoom(p)})
 		return err
 	}
 	switch blocker := c.growthBlocker(); {

@@ -147,7 +147,7 @@ func TestExamine(t *testing.T) {
 		}
 	}
 	disk := mdtest.NewImage(size)
-	if err := createMeta(disk, shape, 77, &sumsWish{}); err != nil {
+	if err := createMeta(disk, shape, 77, &sumsWish{}, 0); err != nil {
 		t.Fatal(err)
 	}
 	if facts, err := examine(disk, size, &shape, true); err != nil || *facts != (diskFacts{Size: size, HasMeta: true, Stamp: 77}) {

@@ -24,6 +24,7 @@ type Spec struct {
 	Options []config.Setting // For init. They win over its own, and over those of a backup.
 
 	DeclinesSums bool // New disks get no checksums.
+	KeepsRoom    bool // For apply: the space by which the volume grows is not zeroed.
 
 	Witness *WantedWitness // It is nil without --witness. apply then keeps the witness that there is.
 

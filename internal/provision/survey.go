@@ -42,7 +42,7 @@ func (a *agent) takeSurvey() (*survey, error) {
 		return nil, err
 	}
 	defer disks.close()
-	s.ZeroesAtOnce = disks.data != nil && disk.NewBlanker(disks.data.File, disks.data.size).IsPrompt()
+	s.ZeroesAtOnce = disks.data != nil && disk.NewBlanker(disks.data.File, 0, disks.data.size).IsPrompt()
 	s.Disk, s.MetaDisk, err = a.examineDisks(disks, s.Existing != "")
 	return s, err
 }

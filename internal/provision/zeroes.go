@@ -72,12 +72,16 @@ func (p *plan) showZeroes(w io.Writer) {
 	if slowest == nil {
 		return
 	}
-	takes := max(time.Duration(float64(slowest.Disk.Size)/assumedSpeed)*time.Second, time.Second)
-	fmt.Fprintf(w, "%s of %s may have to write each of its zeroes. That takes %v at %.0f MB/s.", slowest.node.Disk, slowest.Name, takes, assumedSpeed/1e6)
+	fmt.Fprint(w, slowZeroesText(slowest.node.Disk, slowest.Name, slowest.Disk.Size))
 	if p.start == nil {
 		fmt.Fprintf(w, " With --keep-data %s the volume can be used at once, and shows what that disk holds.", p.source().node.name())
 	}
 	fmt.Fprintln(w)
+}
+
+func slowZeroesText(disk, node string, bytes uint64) string {
+	takes := max(time.Duration(float64(bytes)/assumedSpeed)*time.Second, time.Second)
+	return fmt.Sprintf("%s of %s may have to write each of its zeroes. That takes %v at %.0f MB/s.", disk, node, takes, assumedSpeed/1e6)
 }
 
 // A preparation is a disk that is getting its meta data, and perhaps zeroes before them.
@@ -127,13 +131,17 @@ func (p *plan) prepareDisks(out io.Writer) error {
 	return nil
 }
 
+// getsZeroedDisks reports whether the agent is confined. Whoever confines an agent makes and enlarges its disk, with zeroes. A
+// hole would take the room that it has set aside.
+func (a *agent) getsZeroedDisks() bool { return a.only != nil }
+
 // zeroAWhile zeroes the data disk for about a second, and returns the bytes that are left.
 func (a *agent) zeroAWhile() (left uint64, err error) {
-	if a.only != nil { // Whoever confines an agent makes its disk, of zeroes. A hole would take the room that it has set aside.
+	if a.getsZeroedDisks() {
 		return 0, nil
 	}
 	if a.blanker == nil {
-		a.blanker = disk.NewBlanker(a.claimed.data.File, a.claimed.data.size)
+		a.blanker = disk.NewBlanker(a.claimed.data.File, 0, a.claimed.data.size)
 	}
 	for began := time.Now(); ; {
 		if left, err = a.blanker.Step(); err != nil || left == 0 || time.Since(began) > time.Second {

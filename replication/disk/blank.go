@@ -4,37 +4,60 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"time"
 
 	"golang.org/x/sys/unix"
 )
 
-// This file zeroes a whole device before it gets meta data. Everything here blocks. Like Clear, it leaves a thin device thin
-// and a full device full.
+// This file zeroes a whole device before it gets meta data, or the new room of one that has grown. Everything here blocks.
+// Like Clear, it leaves a thin device thin and a full device full.
 
-// A Blanker makes a device read as zeroes, one piece after the other.
+// A Blanker makes a range of a device read as zeroes, one piece after the other.
 type Blanker struct {
-	f        *os.File
-	size, at uint64
-	piece    uint64
-	known    provisioning
-	isPrompt bool
+	f         blanked
+	fd        int
+	name      string
+	at, end   uint64
+	piece     uint64
+	known     provisioning
+	keepsRoom bool // Only writes may zero the file; see File.keepRoom.
+	isPrompt  bool
+}
+
+type blanked interface {
+	io.ReaderAt
+	io.WriterAt
+	Sync() error
 }
 
 const (
-	// The first piece is small. Pieces grow while the device is quick, so that one which unmaps needs few requests.
-	leastPiece    = 64 << 20
-	quickPiece    = 200 * time.Millisecond
-	slowPiece     = 2 * time.Second
+	// The first piece is small. Pieces grow while the device is quick, so that one which unmaps needs few requests. They stay
+	// short, because a detach waits for the last one.
+	leastPiece    = 16 << 20
+	quickPiece    = 100 * time.Millisecond
+	slowPiece     = 500 * time.Millisecond
 	blankingChunk = 1 << 20
 )
 
-// NewBlanker examines a device or a file of the given size, and changes nothing.
-func NewBlanker(f *os.File, size uint64) *Blanker {
-	b := &Blanker{f: f, size: size, piece: leastPiece, known: provisioningOf(int(f.Fd()))}
+// NewBlanker examines a device or a file, of which the bytes from from up to end are to be zeroed. It changes nothing.
+func NewBlanker(f *os.File, from, end uint64) *Blanker {
+	return newBlanker(f, int(f.Fd()), f.Name(), from, end)
+}
+
+// Blanker is NewBlanker for a device that is in use. from is a multiple of its logical block. f has to stay open meanwhile.
+func (f *File) Blanker(from, end uint64) *Blanker {
+	b := newBlanker(f, f.fd, f.path, from, end)
+	b.keepsRoom = f.noPunch.Load() && f.noZeroRange.Load()
+	return b
+}
+
+func newBlanker(f blanked, fd int, name string, from, end uint64) *Blanker {
+	b := &Blanker{f: f, fd: fd, name: name, at: from, end: end, piece: leastPiece, known: provisioningOf(fd)}
+	b.known.isThin = b.known.isThin && from == 0 // Only of a whole volume does the kernel say that nothing is mapped.
 	var st unix.Stat_t
-	if unix.Fstat(int(f.Fd()), &st) != nil {
+	if unix.Fstat(fd, &st) != nil {
 		return b
 	}
 	b.isPrompt = st.Mode&unix.S_IFMT == unix.S_IFREG
@@ -50,11 +73,11 @@ func (b *Blanker) IsPrompt() bool { return b.isPrompt }
 // Step zeroes the next piece, and returns how many bytes are left. The zeroes are durable when that is 0.
 func (b *Blanker) Step() (left uint64, err error) {
 	if b.at == 0 && b.emptyThinVolume() {
-		b.at = b.size
+		b.at = b.end
 	}
-	if n, began := min(b.piece, b.size-b.at), time.Now(); n > 0 {
+	if n, began := min(b.piece, b.end-b.at), time.Now(); n > 0 {
 		if err := b.zero(b.at, n); err != nil {
-			return b.size - b.at, fmt.Errorf("writing zeroes to %s from byte %d on: %w", b.f.Name(), b.at, err)
+			return b.end - b.at, fmt.Errorf("writing zeroes to %s from byte %d on: %w", b.name, b.at, err)
 		}
 		b.at += n
 		if took := time.Since(began); took < quickPiece {
@@ -63,10 +86,10 @@ func (b *Blanker) Step() (left uint64, err error) {
 			b.piece = max(b.piece/2, leastPiece)
 		}
 	}
-	if b.at == b.size {
+	if b.at == b.end {
 		err = b.f.Sync()
 	}
-	return b.size - b.at, err
+	return b.end - b.at, err
 }
 
 // emptyThinVolume discards all of a thin volume, and reports whether the kernel then says that nothing of it is mapped.
@@ -74,20 +97,21 @@ func (b *Blanker) emptyThinVolume() bool {
 	if !b.known.isThin || b.known.isEmpty {
 		return b.known.isEmpty
 	}
-	fd := int(b.f.Fd())
-	return trimByIoctl(0, b.size)(fd) == 0 && provisioningOf(fd).isEmpty
+	return trimByIoctl(0, b.end)(b.fd) == 0 && provisioningOf(b.fd).isEmpty
 }
 
 func (b *Blanker) zero(off, n uint64) error {
-	fd := int(b.f.Fd())
-	if !b.known.full && !b.known.showsOldData {
-		err := unix.Fallocate(fd, unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, int64(off), int64(n))
+	if !b.keepsRoom && !b.known.full && !b.known.showsOldData {
+		err := unix.Fallocate(b.fd, unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, int64(off), int64(n))
 		if !errors.Is(err, unix.EOPNOTSUPP) {
 			return err
 		}
 	}
-	if !b.known.zeroesStay || b.known.full {
-		return unix.Fallocate(fd, unix.FALLOC_FL_ZERO_RANGE, int64(off), int64(n))
+	if !b.keepsRoom && (!b.known.zeroesStay || b.known.full) {
+		err := unix.Fallocate(b.fd, unix.FALLOC_FL_ZERO_RANGE, int64(off), int64(n))
+		if !errors.Is(err, unix.EOPNOTSUPP) { // tmpfs and NFS cannot do that.
+			return err
+		}
 	}
 	return b.zeroOverData(off, off+n)
 }
@@ -104,5 +128,5 @@ func (b *Blanker) zeroOverData(from, end uint64) error {
 			return err
 		}
 	}
-	return unix.Fadvise(int(b.f.Fd()), int64(from), int64(end-from), unix.FADV_DONTNEED)
+	return unix.Fadvise(b.fd, int64(from), int64(end-from), unix.FADV_DONTNEED)
 }

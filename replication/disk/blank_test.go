@@ -45,7 +45,7 @@ func TestBlankerUnmapsALargeFile(t *testing.T) {
 	const size = 1 << 40
 	places := []int64{0, leastPiece - 4, size / 3, size - 8}
 	f := sparseFile(t, size, places...)
-	b := NewBlanker(f, size)
+	b := NewBlanker(f, 0, size)
 	for left := uint64(size); left > 0; {
 		before, err := left, error(nil)
 		if left, err = b.Step(); err != nil || left >= before {
@@ -62,8 +62,33 @@ func TestBlankerWritesOnlyOverData(t *testing.T) {
 	const size = 16<<20 + 4096
 	places := []int64{0, 5 << 20, size - 8}
 	f := sparseFile(t, size, places...)
-	if err := NewBlanker(f, size).zeroOverData(0, size); err != nil {
+	if err := NewBlanker(f, 0, size).zeroOverData(0, size); err != nil {
 		t.Fatal(err)
 	}
 	expectZeroAndThin(t, f, places...)
+}
+
+// The file in memory lies on tmpfs, which cannot zero a range.
+func TestBlankerZeroesOnlyItsRange(t *testing.T) {
+	const from, end, size = 1<<20 + 4096, 3<<20 + 8192, 4 << 20
+	memory, err := unix.MemfdCreate("disk", unix.MFD_CLOEXEC)
+	if err != nil {
+		t.Fatal(err)
+	}
+	inMemory := os.NewFile(uintptr(memory), "disk")
+	defer inMemory.Close()
+	for _, f := range []*os.File{sparseFile(t, 0), inMemory} {
+		want := bytes.Repeat([]byte{'Z'}, size)
+		if _, err := f.WriteAt(want, 0); err != nil {
+			t.Fatal(err)
+		}
+		if left, err := NewBlanker(f, from, end).Step(); left != 0 || err != nil {
+			t.Fatalf("%s: %d bytes are left: %v", f.Name(), left, err)
+		}
+		clear(want[from:end])
+		got := make([]byte, size)
+		if _, err := f.ReadAt(got, 0); err != nil || !bytes.Equal(got, want) {
+			t.Errorf("%s has %d zeroes, want %d: %v", f.Name(), bytes.Count(got, []byte{0}), end-from, err)
+		}
+	}
 }

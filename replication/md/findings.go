@@ -49,13 +49,17 @@ func (sb *Superblock) interpretFindings() {
 
 // RoomForFindings returns the part of sb.Findings that the superblock can store.
 func (sb *Superblock) RoomForFindings() []byte {
-	switch {
-	case sb.Version == V08:
+	if sb.Version == V08 {
 		return sb.Findings[:findingsBytes08]
-	case sb.Seal != NoSeal:
-		return sb.Findings[:findingsBytes09-sealBytes]
 	}
-	return sb.Findings[:]
+	room := findingsBytes09
+	if sb.Seal != NoSeal {
+		room -= sealBytes
+	}
+	if sb.RoomLimit != 0 {
+		room -= roomLimitBytes
+	}
+	return sb.Findings[:room]
 }
 
 func (f *Findings) decode08(b []byte) {
@@ -95,8 +99,10 @@ func (sb *Superblock) decodeReserved09(b []byte) {
 	}
 	switch plain, sealed := all.checksums(); be.Uint32(all[findingsBytes09:]) {
 	case plain:
+		sb.RoomLimit = all.takeRoomLimit()
 		copy(sb.Findings[:], all[:findingsBytes09])
 	case sealed:
+		sb.RoomLimit = all.takeRoomLimit()
 		sb.Seal = cmp.Or(Seal(be.Uint64(all[:])), SealDeclined)
 		copy(sb.Findings[:], all[sealBytes:findingsBytes09])
 	}
@@ -113,10 +119,12 @@ func (sb *Superblock) encodeReserved09(b []byte) {
 			findings = &noFindings
 		}
 		copy(all[sealBytes:findingsBytes09], findings[:])
+		all.putRoomLimit(sb.RoomLimit)
 		_, sealed := all.checksums()
 		be.PutUint32(all[findingsBytes09:], sealed)
-	case *findings != Findings{}:
+	case *findings != Findings{} || sb.RoomLimit != 0:
 		copy(all[:], findings[:])
+		all.putRoomLimit(sb.RoomLimit)
 		plain, _ := all.checksums()
 		be.PutUint32(all[findingsBytes09:], plain)
 	}

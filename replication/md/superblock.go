@@ -74,6 +74,10 @@ type Superblock struct {
 	Findings Findings
 	Seal     Seal // Version 8 has none.
 
+	// RoomLimit is the most that the disk may offer to its volume. No volume has had what lies beyond, so that is zeroed before the
+	// limit rises. It is 0 for a disk that offers all its room as it is, as in DRBD. Version 8 has no limit.
+	RoomLimit unit.Sector
+
 	// LastUsedByUrbd is set by the daemon's attach. It lies in reserved fields, so an attach by kernel DRBD clears it.
 	LastUsedByUrbd bool
 }

@@ -83,6 +83,7 @@ const (
 const (
 	CauseNoMetaData       Cause = 100 // The disk has no meta data.
 	CauseUnusableMetaData Cause = 101 // The disk has meta data, and they cannot be used.
+	CauseZeroing          Cause = 102 // A resize waits for a disk that is being zeroed, and is to be repeated.
 )
 
 // These are causes of other changes than the end of a connection. They stay within the daemon.

@@ -191,8 +191,13 @@ const (
 	DDSFNewDisk = 1 << 15
 
 	// These two are urbd's own, sent only to urbd.
-	DDSFHasSums   = 1 << 14 // The sender's disk keeps room for checksums, and gives them up rather than be too small.
+	DDSFHasSums   = 1 << 14 // The sender's disk holds room back, as for checksums, and gives it up rather than be too small.
 	DDSFKeepsSize = 1 << 13 // The sender has or uses data in the whole of its present size, and refuses a smaller disk.
+
+	// These three are urbd's own, and only in the prepare of a resize.
+	DDSFKeepsData = 1 << 12 // No disk zeroes its new room.
+	DDSFZeroes    = 1 << 11 // Each disk zeroes its new room. The initiator comes back later if it is told to retry.
+	DDSFIfZeroed  = 1 << 10 // DDSFNoResync is set only because of those zeroes. A disk whose room may have other data votes no.
 
 	// DDSFOfSender are the flags that describe the sender, and not a resize. They are never passed on.
 	DDSFOfSender = DDSFNewDisk | DDSFHasSums | DDSFKeepsSize

@@ -31,10 +31,13 @@ type Backing struct {
 	Sums       *checksum.Plan // It is nil while the disk has no checksums.
 	// HasLostLabel says that the superblock had a drawn seal, and the label of the checksums did not have it.
 	HasLostLabel bool
+	// ZeroedTo is the end of the ranges that a Zeroing has been begun for since the attach, or 0.
+	ZeroedTo unit.Sector
 
 	place  Place
 	memory []*uring.Mem
 	bitmap *bitmap.Bitmap
+	zeroer zeroer
 }
 
 // Place says where the devices of a volume are.
@@ -150,10 +153,7 @@ func (b *Backing) load(p Place, conf replication.DiskConf) error {
 	if err != nil {
 		return err
 	}
-	size := b.usable(b.MD.Layout)
-	if b.Sums != nil {
-		size = unit.SectorsOf(b.Sums.Area.Start)
-	}
+	size := b.Room()
 	if err := b.MD.Super.CheckShrink(size, conf.DiskSize); err != nil {
 		return err
 	}
@@ -182,6 +182,7 @@ func (b *Backing) Disk() engine.OpenDisk { return Disk(b.Data, b.Meta) }
 // Close closes the devices and frees the memory. The core must not use them any more, so Close is called
 // after Engine.DetachDisk, or when the engine has ended.
 func (b *Backing) Close() error {
+	b.endZeroing()
 	var errs []error
 	for _, f := range []*disk.File{b.Data, b.Meta} {
 		if f != nil {

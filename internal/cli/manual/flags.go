@@ -43,7 +43,8 @@ var flagSentences = map[string]string{
 
 	"--size":                  "Give the volume this size instead of all that the lower disks offer.",
 	"--assume-peer-has-space": "Grow although a peer can't be asked how large its disk is.",
-	"--assume-clean":          "Do not synchronise the new space. Use it only if that space is equal on all disks.",
+	"resize --keep-data":      "Do not zero the new space. It then shows what the disk of the Primary holds there.",
+	"--assume-clean":          "Neither zero nor synchronise the new space. Use it only if that space is equal on all disks.",
 
 	"--statistics": "Also show sizes and counters.",
 	"--color":      "When to use colours: always, never or auto.",

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"bytes"
 	"strings"
 	"testing"
 
@@ -49,4 +50,44 @@ func TestInit_KeepsADiskThatLooksEmpty(t *testing.T) {
 	beta.Run("mount", "-o", "remount,rw", "/var/log")
 	expectText(t, alpha.Fails(initCommand(line)...).Stderr, "without zeroing them", "Nothing was changed")
 	expectText(t, alpha.Run(initCommand(line, "--keep-data", "alpha")...), "its disk is copied", "first copy")
+}
+
+// The volume grows by apply, by resize, and by itself when its last small disk is replaced.
+func TestGrowth_ReadsAsZeroes(t *testing.T) {
+	w := newWorkshop(t, threeNodes, "alpha", "beta", "gamma")
+	alpha, beta := w.Nodes[0], w.Nodes[1]
+	expectNew := func(fromKiB, endMB int, fill byte, disk int) {
+		t.Helper()
+		for _, n := range w.Nodes[:2] {
+			got := stored(t, n.Disk(disk), endMB*mib)[fromKiB<<10:]
+			expectEqual(t, "the new space of "+n.Name, got, bytes.Repeat([]byte{fill}, len(got)))
+		}
+	}
+	grow := func(disk, mb int) {
+		alpha.Disk(disk).Grow(mb, 'Z')
+		beta.Disk(disk).Grow(mb, 'Z')
+	}
+	resyncs := func() int { return strings.Count(beta.Daemon().Log(), "SyncTarget") }
+
+	before := resyncs()
+	grow(0, 40)
+	expectText(t, w.apply(beta, threeNodes), "fill the new space with zeroes", "The volume has grown")
+	expectNew(31<<10, 39, 0, 0)
+	grow(0, 42)
+	beta.Run("urbdadm", "resize", "demo")
+	expectNew(31<<10, 41, 0, 0)
+	if resyncs() != before {
+		t.Errorf("beta has had a resync:\n%s", beta.Daemon().Log())
+	}
+
+	grow(0, 47)
+	expectText(t, w.apply(beta, threeNodes+" --keep-data"), "shows what the disk of alpha holds")
+	expectNew(42<<10, 46, 'Z', 0)
+	grow(0, 49)
+	beta.Shell("urbdadm resize demo --keep-data && urbdadm wait-sync demo")
+	expectNew(47<<10, 48, 'Z', 0)
+
+	grow(1, 55)
+	expectText(t, w.apply(alpha, "alpha:/dev/sdc beta:/dev/sdc gamma:none --overwrite alpha --overwrite beta"), "to 54.9 MiB", "The volume has grown")
+	expectNew(49<<10, 54, 0, 1)
 }

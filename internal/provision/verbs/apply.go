@@ -23,6 +23,7 @@ var applyVerb = verb.Verb{Name: "apply", Run: run(command.applyChange),
 		{Name: "overwrite", Arg: getopt.Required, Help: "Destroy the data on the new disk of this HOST."},
 		{Name: "meta-disk", Arg: getopt.Required, Help: "Give HOST:DEVICE to put the meta data of that node on a device of their own. A node keeps the meta disk that it has."},
 		noChecksums,
+		{Name: "keep-data", Arg: getopt.None, Help: "Do not zero the space by which the volume grows. It then shows what a disk holds there."},
 		{Name: "address", Arg: getopt.Required, Help: "Give HOST:ADDRESS to have a new node replicate over that IP address, and not over the one from which it reaches the others."},
 		{Name: "port", Arg: getopt.Required, Help: "Use this TCP port on the new nodes. The default is the port of the other nodes."},
 		{Name: "witness", Arg: getopt.Required, Help: "Give two nodes the witness at this HOST[:PORT], also in the place of another one. Write 'calls' for one that they cannot dial, and 'none' to remove it. Without nodes, nothing else is changed."},
@@ -60,6 +61,7 @@ func (c command) changeSpec() (*provision.Spec, error) {
 	}
 	spec, err := provision.ParseChange(c.Words)
 	if err == nil {
+		spec.KeepsRoom = c.Has("keep-data")
 		spec.Witness, err = c.wantedWitness()
 	}
 	switch {

@@ -106,7 +106,9 @@ func (c command) readNodeOptions(spec *provision.Spec) (err error) {
 	for _, p := range c.Options {
 		switch p.Name {
 		case "keep-data":
-			err = spec.KeepData(p.Value)
+			if !spec.KeepsRoom { // The option of apply names no host.
+				err = spec.KeepData(p.Value)
+			}
 		case "overwrite":
 			err = spec.Overwrite(p.Value)
 		case "meta-disk":

@@ -49,11 +49,11 @@ func TestInterruptedGrowth(t *testing.T) {
 	expect(t, gamma.Sh(apply), "The volume has grown")
 }
 
-// growBelowTheService shows that the service on holder does not wait for the new space.
+// growBelowTheService shows that the service on holder does not wait for the resync of new space.
 func growBelowTheService(t *testing.T, all servicelab.Machines, holder *servicelab.Machine) {
 	gamma := prepareGrowth(t, all)
 	all.Each(func(m *servicelab.Machine) { m.Sh("urbdadm pause-sync db") })
-	growth := gamma.Start("apply", gamma.Enter("sh", "-c", "exec "+apply+" --yes 2>&1")...)
+	growth := gamma.Start("apply", gamma.Enter("sh", "-c", "exec "+apply+" --keep-data --yes 2>&1")...)
 	growth.AwaitLog("The service runs on " + holder.Name + " again")
 	holder.AwaitPhase(db, servicefile.Running)
 	expect(t, holder.Sh("urbdadm status db"), "Inconsistent")

@@ -28,6 +28,13 @@ func (s *Store) ChangeSeal(to md.Seal, then func(ok bool)) {
 	s.Sync(then)
 }
 
+// ChangeRoomLimit has the superblock written with another md.Superblock.RoomLimit, and calls then when that is stable or
+// has failed.
+func (s *Store) ChangeRoomLimit(to unit.Sector, then func(ok bool)) {
+	s.super.RoomLimit = to
+	s.Sync(then)
+}
+
 // Peer returns the superblock's entry for a node.
 func (s *Store) Peer(node int) md.Peer { return s.super.Peers[node] }
 

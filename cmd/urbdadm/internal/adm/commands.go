@@ -185,7 +185,7 @@ func init() { // breaks the cycle from commands to help to commands
 		{name: "peer-device-options", scope: scopePeerDevice, calls: (*app).peerDeviceOptions, groups: peerDevice, help: "set resync options", example: "peer-device-options r0 --c-max-rate=100M"},
 		{name: "primary", scope: scopeResource, calls: perResource("primary"), extra: force, help: "become Primary: the devices can be used here", example: "primary r0"},
 		{name: "resize", scope: scopeVolume, calls: (*app).resize, help: "take over the new size of the lower disks", example: "resize r0/0",
-			extra: join(values("size"), flags("assume-peer-has-space", "assume-clean"), values("al-stripes", "al-stripe-size-kB"))},
+			extra: join(values("size"), flags("assume-peer-has-space", "assume-clean", "keep-data"), values("al-stripes", "al-stripe-size-kB"))},
 		{name: "resource-options", scope: scopeResource, calls: (*app).resourceOptions, groups: resource, help: "set resource options", example: "resource-options r0"},
 		{name: "resume-sync", scope: scopePeerDevice, calls: perPeerDevice("resume-sync"), help: "go on with a resync", example: "resume-sync r0"},
 		{name: "role", scope: scopeConnection, calls: (*app).roleCalls, help: "show the role, or that of a peer", example: "role r0"},

@@ -410,10 +410,11 @@ func (a *app) resizeTo(t target, v *config.Volume) []*call {
 			size = append(size, s)
 		}
 	}
-	return []*call{
-		setup(t.res.Name, "resize", append([]string{itoa(v.Minor)}, a.override(size)...)...),
-		setup(t.res.Name, "check-resize", itoa(v.Minor)).tolerant(),
+	resize := setup(t.res.Name, "resize", append([]string{itoa(v.Minor)}, a.override(size)...)...)
+	if !a.underDRBDName() {
+		resize.patience = forever // The zeroes may take hours.
 	}
+	return []*call{resize, setup(t.res.Name, "check-resize", itoa(v.Minor)).tolerant()}
 }
 
 func (a *app) checkResize(t target) []*call {

@@ -48,7 +48,7 @@ func TestAdviceOnSyntax(t *testing.T) {
 		"up demo -Z":               "Write the long name",
 		"up demo --config-file":    "Write it as --config-file=VALUE.",
 		"up demo --dry-run=no":     "Leave out the '='",
-		"up demo --discard-my-data --keep-data=alpha": "is an option of",
+		"up demo --discard-my-data --overwrite=alpha": "is an option of",
 	} {
 		args := append([]string{"-d", "-c", conf}, strings.Fields(command)...)
 		_, own, ownCode := run("urbdadm", args...)

@@ -134,6 +134,6 @@ var details = map[string]string{
 	"disconnect": "The node stays StandAlone until 'urbdadm connect' or 'urbdadm adjust'.",
 	"invalidate": "It acts on the node where you type it, and copies the whole volume unless you give --reset-bitmap=no.",
 	"primary":    "It is refused while another node is Primary, or without quorum or good data. --force gives up whatever the other nodes have that this one lacks.",
-	"resize":     "Grow the lower disk on every node first, and run this command on one node. Then grow the file system.",
+	"resize":     "Grow the lower disk on every node first, and run this command on one node. It returns when all disks have zeroed the new space. Then grow the file system.",
 	"suspend-io": "It holds the I/O of this node's applications until 'urbdadm resume-io'. For a snapshot, run it on the Primary.",
 }

@@ -1,0 +1,115 @@
+package provision
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/client"
+	"github.com/urbd/urbd/internal/prose"
+	"github.com/urbd/urbd/internal/release"
+	"github.com/urbd/urbd/replication/disk"
+)
+
+// This file has the daemons zero the space by which a volume is to grow. A resize would wait for that too, but a service may
+// have to be stopped for the resize.
+
+// keptDisks returns the nodes whose present disks grow with the volume.
+func (c *change) keptDisks() []*participant {
+	return slices.DeleteFunc(c.reached(), func(p *participant) bool {
+		t := c.targets[p.name]
+		return len(attachedVolumes(p.State)) == 0 || c.diskText(t.wanted) == "" || len(t.newDisks) > 0
+	})
+}
+
+func canZeroRoom(p *participant) bool {
+	return p.session != nil && p.session.Level >= release.Level06 && p.State != nil && p.State.Facts.Level >= release.Level06
+}
+
+// newSpaceDetails are the lines of the plan about what the new space holds. source is the node that resizes the volume.
+func (c *change) newSpaceDetails(source string) []string {
+	copied := "Only the disk of " + source + " counts as a good copy until the new space is synchronised."
+	if c.spec.KeepsRoom {
+		return []string{"The new space shows what the disk of " + source + " holds there.", copied}
+	}
+	disks := c.keptDisks()
+	if i := slices.IndexFunc(disks, func(p *participant) bool { return !canZeroRoom(p) }); i >= 0 {
+		return []string{"Warning: " + disks[i].name + " has an older release, which does not zero the new space. So that may show old data.", copied}
+	}
+	lines := []string{"All disks fill the new space with zeroes first. I/O goes on meanwhile."}
+	if i := slices.IndexFunc(disks, func(p *participant) bool { return !p.Unmaps }); i >= 0 {
+		slow := slowZeroesText(attachedVolumes(disks[i].State)[0].Disk, disks[i].name, disks[i].Room-min(disks[i].Room, c.sizeOf(c.volumes[0])))
+		lines = append(lines, slow+" With --keep-data the volume grows at once, and shows what a disk holds there.")
+	}
+	return lines
+}
+
+// zeroRoom returns when the disks of some nodes have their new room ready. They work side by side.
+func (c *change) zeroRoom(nodes []*participant) error {
+	nodes = slices.DeleteFunc(slices.Clone(nodes), func(p *participant) bool { return !canZeroRoom(p) })
+	began := time.Now()
+	for reported := began.Add(time.Second - reportPeriod); ; time.Sleep(min(pollPeriod+time.Since(began)/10, 2*time.Second)) {
+		progress, errs := make([]string, len(nodes)), make([]error, len(nodes))
+		var round sync.WaitGroup
+		for i, p := range nodes {
+			round.Go(func() {
+				var r *changeReply
+				if r, errs[i] = p.do(stepZero, changeRequest{KeepsRoom: c.spec.KeepsRoom}); errs[i] == nil && r.LeftToZero > 0 {
+					progress[i] = fmt.Sprintf("%s on %s", prose.Size(r.LeftToZero), p.name)
+				}
+			})
+		}
+		round.Wait()
+		progress = slices.DeleteFunc(progress, func(text string) bool { return text == "" })
+		if err := errors.Join(errs...); err != nil || len(progress) == 0 {
+			return err
+		}
+		if time.Since(reported) > reportPeriod {
+			reported = time.Now()
+			fmt.Fprintf(c.out, "Left to zero: %s.\n", prose.List(progress, "and"))
+		}
+	}
+}
+
+// zeroRoom is the agent's side. It returns the bytes that are left.
+func (a *agent) zeroRoom(keepsRoom bool) (left uint64, _ error) {
+	r, err := a.state()
+	if err != nil {
+		return 0, err
+	}
+	for _, v := range attachedVolumes(r) {
+		for deadline := time.Now().Add(settleLimit); ; time.Sleep(pollPeriod) {
+			err = client.PrepareRoom(uint32(v.Minor), keepsRoom || a.getsZeroedDisks())
+			if !errors.Is(err, client.ErrBusy) || time.Now().After(deadline) {
+				break
+			}
+		}
+		if err != nil {
+			return 0, err
+		}
+	}
+	if r, err = a.state(); err != nil || r == nil {
+		return 0, err
+	}
+	for _, d := range r.Devices {
+		left += d.Facts.LeftToZero << 9
+	}
+	return left, nil
+}
+
+// unmapsRoom reports whether the attached disks of r are known to zero new room without writing each block. It reads no data.
+func unmapsRoom(r *control.Resource) bool {
+	return !slices.ContainsFunc(attachedVolumes(r), func(v volume) bool {
+		f, err := os.Open(v.Disk)
+		if err != nil {
+			return true
+		}
+		defer f.Close()
+		size := r.Device(uint32(v.Number)).Stats.Size << 9
+		return !disk.NewBlanker(f, size, size).IsPrompt()
+	})
+}

@@ -1,0 +1,45 @@
+package md
+
+import (
+	"slices"
+
+	"github.com/urbd/urbd/replication/unit"
+)
+
+// This file stores Superblock.RoomLimit behind the findings. Every other program drops it at its attach: kernel DRBD writes
+// zeroes there, and urbd 0.5 writes its findings anew. So the limit is still there only if no program has had the disk that
+// could have put data beyond it.
+
+// roomLimitBytes are a zero, which ends the findings, the limit, and a checksum, which tells it from a long list of findings.
+const (
+	offRoomLimitSum = 1 + 8
+	roomLimitBytes  = offRoomLimitSum + 4
+)
+
+func (r *reserved09) placeOfRoomLimit() []byte {
+	return r[findingsBytes09-roomLimitBytes : findingsBytes09]
+}
+
+// checksumOfRoomLimit is a multiplicative hash. A CRC would make the reserved bytes escape to the heap.
+func checksumOfRoomLimit(place []byte) uint32 {
+	return uint32((be.Uint64(place[1:]) + 1) * 0x9e3779b97f4a7c15 >> 32)
+}
+
+// putRoomLimit leaves the limit out if findings have taken its place.
+func (r *reserved09) putRoomLimit(limit unit.Sector) {
+	if place := r.placeOfRoomLimit(); limit != 0 && slices.Max(place) == 0 {
+		be.PutUint64(place[1:], uint64(limit))
+		be.PutUint32(place[offRoomLimitSum:], checksumOfRoomLimit(place))
+	}
+}
+
+// takeRoomLimit removes the limit and returns it. It returns 0 if there is none.
+func (r *reserved09) takeRoomLimit() unit.Sector {
+	place := r.placeOfRoomLimit()
+	if place[0] != 0 || be.Uint32(place[offRoomLimitSum:]) != checksumOfRoomLimit(place) {
+		return 0
+	}
+	limit := unit.Sector(be.Uint64(place[1:]))
+	clear(place)
+	return limit
+}
