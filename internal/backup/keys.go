@@ -20,8 +20,9 @@ import (
 // This file reads the name of a repository of restic, and what opens it. No error shows a secret.
 
 var (
-	resticScheme   = pattern.Lazy(`^[a-z][a-z0-9]*:`)
-	resticPassword = pattern.Lazy(`://[^/@]*:[^/]*@`)
+	resticScheme = pattern.Lazy(`^[a-z][a-z0-9]*:`)
+	// A user's name may have an @, a password may have a slash, and rclone takes its keys in the name of a remote.
+	resticPassword = pattern.Lazy(`://[^/]*:[^/]*@|://[^/:\[]*:[0-9]*[^0-9/].*@|^rclone:.*,[a-z0-9_]*(pass|password|password2|secret|key|token|sas_url)=`)
 	envLine        = pattern.Lazy(`^(?:export\s+)?([A-Za-z_][A-Za-z0-9_]*)=(.*)$`)
 	ownVariable    = pattern.Lazy(`^RESTIC_(REPOSITORY|PASSWORD)`)
 )
