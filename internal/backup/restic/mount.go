@@ -75,21 +75,20 @@ func (r *Repository) mountData(ctx context.Context, s *state) (_ *mount, err err
 	return m, nil
 }
 
-// readFile returns a file of a known length. It fails once the mount is closed.
-func (m *mount) readFile(path string, length int64) ([]byte, error) {
+// readFile fills data from a file. It fails once the mount is closed.
+func (m *mount) readFile(path string, data []byte) error {
 	raw, err := m.root.SyscallConn()
 	if err != nil {
-		return nil, err
+		return err
 	}
 	var fd int
 	if closed := raw.Control(func(root uintptr) { fd, err = unix.Openat(int(root), path, unix.O_RDONLY|unix.O_CLOEXEC, 0) }); closed != nil || err != nil {
-		return nil, cmp.Or(closed, err)
+		return cmp.Or(closed, err)
 	}
 	file := os.NewFile(uintptr(fd), path)
 	defer file.Close()
-	data := make([]byte, length)
 	_, err = io.ReadFull(file, data)
-	return data, err
+	return err
 }
 
 func (m *mount) close() {

@@ -23,7 +23,7 @@ type Reader struct {
 	table      *table
 
 	mount   *mount   // It is nil until the first piece is needed.
-	fetches []*fetch // The last ones, the oldest first.
+	fetches []*fetch // The one that was asked for last is at the end.
 	running sync.WaitGroup
 	isWhole map[pieceID]bool
 }
@@ -43,8 +43,12 @@ type fetch struct {
 	isChecked bool // It belongs to the Reader.
 }
 
-// So many pieces are fetched before they are needed, and so many are kept in memory, with those.
-const ahead, mostFetches = 2, 4
+// fetchesOf returns how many pieces of a volume are kept in memory, and how many of those are fetched before they are needed.
+func fetchesOf(p *pieces) (kept, ahead int) {
+	const memory = 2 * largestPiece
+	kept = int(min(max(memory/p.PieceSize, 2), 4))
+	return kept, kept / 2
+}
 
 // NewReader opens the state that word names, as for folder.Choose.
 func (r *Repository) NewReader(ctx context.Context, word string) (*Reader, error) {
@@ -80,22 +84,32 @@ func (r *Reader) Close() error {
 	return nil
 }
 
-// start begins to fetch a piece, unless that is under way.
+// start begins to fetch a piece, unless that is under way. It takes the buffer of the fetch that was asked for the longest ago.
 func (r *Reader) start(id pieceID) *fetch {
 	if i := slices.IndexFunc(r.fetches, func(f *fetch) bool { return f.pieceID == id }); i >= 0 {
-		return r.fetches[i]
+		f := r.fetches[i]
+		r.fetches = append(slices.Delete(r.fetches, i, i+1), f)
+		return f
 	}
-	f := &fetch{pieceID: id, done: make(chan struct{})}
-	r.fetches = append(slices.Clone(r.fetches[max(len(r.fetches)+1-mostFetches, 0):]), f)
+	var buffer []byte
+	for kept, _ := fetchesOf(id.volume); len(r.fetches) >= kept; r.fetches = slices.Delete(r.fetches, 0, 1) {
+		select {
+		case <-r.fetches[0].done:
+			buffer = r.fetches[0].data
+		default: // It still writes to its buffer.
+		}
+	}
+	_, length := id.volume.place(id.index)
+	f := &fetch{pieceID: id, done: make(chan struct{}), data: slices.Grow(buffer[:0], int(length))[:length]}
+	r.fetches = append(r.fetches, f)
 	r.running.Go(func() {
 		defer close(f.done)
-		_, length := id.volume.place(id.index)
-		f.data, f.err = r.mount.readFile(id.volume.path(id.index), length)
+		f.err = r.mount.readFile(id.volume.path(id.index), f.data)
 	})
 	return f
 }
 
-// piece returns the data of a piece that is not zeroes. It begins to fetch the pieces in next.
+// piece returns the data of a piece that is not zeroes, which last until the next call. It begins to fetch the pieces in next.
 func (r *Reader) piece(ctx context.Context, id pieceID, next []int64) (_ []byte, err error) {
 	if r.mount == nil {
 		if r.mount, err = r.repository.mountData(ctx, r.state); err != nil {
@@ -103,6 +117,7 @@ func (r *Reader) piece(ctx context.Context, id pieceID, next []int64) (_ []byte,
 		}
 	}
 	f, path := r.start(id), id.volume.path(id.index)
+	_, ahead := fetchesOf(id.volume)
 	for _, index := range next[:min(len(next), ahead)] {
 		r.start(pieceID{id.volume, index})
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"time"
@@ -145,6 +146,7 @@ func (j *Job) Announce(ctx context.Context) error {
 
 // Write holds the state, checks it before anything is overwritten in place, and writes it.
 func (j *Job) Write(ctx context.Context) error {
+	defer debug.SetGCPercent(debug.SetGCPercent(25)) // As in a backup, nearly all memory is buffers without pointers.
 	before := j.To.Last()
 	if before.IsUnfinished() && before.State == j.State.Name() && before.LeavesFolder { // This job finishes a new start.
 		j.Holder = ""
