@@ -89,13 +89,12 @@ func Choose(states []State, word string) (State, error) {
 	if word == "" {
 		return states[len(states)-1], nil
 	}
-	i := slices.IndexFunc(states, func(s State) bool {
-		return s.Name() == word || s.Renamed == word || strconv.FormatInt(s.Number, 10) == word || slices.Contains(s.Snapshots(), word)
-	})
-	if i < 0 {
-		return State{}, fmt.Errorf("the folder has no state %.64q: 'urbdadm backup --list' shows the states", word)
+	for _, s := range slices.Backward(states) { // In a repository, the states of two senders may have one number, and even one name.
+		if s.Name() == word || s.Renamed == word || strconv.FormatInt(s.Number, 10) == word || slices.Contains(s.Snapshots(), word) {
+			return s, nil
+		}
 	}
-	return states[i], nil
+	return State{}, fmt.Errorf("the folder has no state %.64q: 'urbdadm backup --list' shows the states", word)
 }
 
 // Check refuses a source that is past the limits.

@@ -46,6 +46,7 @@ type request struct {
 	Do       step // An agent of 0.5 has other steps under the key Step, and must take none of them.
 	Resource string
 	Name     string
+	Taken    time.Time // With stepChoose, the instant of the state that is meant.
 
 	Home       *farcopy.Home
 	IsRepeated bool // A schedule names Home.
@@ -103,7 +104,7 @@ type agent struct {
 	job        *restore.Job
 	resource   *restore.Resource
 	isPromoted bool
-	traffic    uint64 // It is what trafficOf returned when the volumes were opened.
+	traffic    uint64 // It is what trafficOf returned when the volumes were opened, or 0.
 }
 
 type outcome struct {

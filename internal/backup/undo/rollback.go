@@ -7,6 +7,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/backup"
@@ -24,9 +25,9 @@ import (
 type rollback struct {
 	*Job
 	state  folder.State
-	writer *node // It is the Primary, or becomes that for a while.
-	sender *node // It is nil after an unfinished restore, whose data are not worth keeping.
-	undo   string
+	writer *node  // It is the Primary, or becomes that for a while.
+	sender *node  // It is nil after an unfinished restore, whose data are not worth keeping.
+	undo   string // The snapshot that gets the present data. It is empty without a sender.
 }
 
 // Rollback gives the resource the data of a snapshot or another state, after showing the plan.
@@ -43,8 +44,12 @@ func (j *Job) Rollback(word string) error {
 		return err
 	}
 	fmt.Fprintln(j.Out)
-	// An open state is not pruned by the backups that follow.
-	if err := j.do(r.writer, stepChoose, r.state.Name()); err != nil {
+	// The backups that follow prune no state that is open in a folder, and none at all in a repository.
+	choice := request{Do: stepChoose, Name: r.state.Name(), Taken: r.state.Time}
+	if names := r.state.Snapshots(); len(names) > 0 { // The state of another sender may have the same name.
+		choice.Name = names[0]
+	}
+	if _, err := j.ask(r.writer, choice); err != nil {
 		return remote.Unchanged(err)
 	}
 	if r.writer.Service != servicefile.Run {
@@ -129,14 +134,13 @@ func (r *rollback) replaceData() (err error) {
 	if err := r.do(r.writer, stepClaim, ""); err != nil {
 		return remote.Unchanged(err)
 	}
-	var kept reply
 	if r.sender != nil {
-		if kept, err = r.ask(r.sender, request{Do: stepStore, Name: r.undo}); err != nil {
+		if err := r.do(r.sender, stepStore, r.undo); err != nil {
 			return remote.Unchanged(err)
 		}
 		fmt.Fprintf(r.Out, "The present data are kept as the snapshot %s.\n", r.undo)
 	}
-	done, err := r.ask(r.writer, request{Do: stepWrite, Name: kept.Stored.Name})
+	done, err := r.ask(r.writer, request{Do: stepWrite, Name: r.undo})
 	if err != nil {
 		return err
 	}
@@ -166,6 +170,10 @@ func (a *agent) choose(ctx context.Context, q *request, place backup.Place) (err
 	if err := job.Choose(ctx); err != nil {
 		return err
 	}
+	if !job.State.Time.Equal(q.Taken) {
+		job.Close()
+		return fmt.Errorf("%s stands for another state than the plan has shown. Repeat the command", q.Name)
+	}
 	if len(a.resource.Lacks(job.Volumes)) > 0 {
 		job.Close()
 		return fmt.Errorf("%s is smaller than the state. Grow it, or use 'urbdadm restore'", q.Resource)
@@ -188,25 +196,32 @@ func (a *agent) claim(ctx context.Context, resource string) error {
 	if err := a.job.Open(ctx); err != nil {
 		return err
 	}
-	a.traffic, err = trafficOf(resource)
+	running, err := client.ExamineNamed(resource)
+	a.traffic = trafficOf(control.FindResource(running, resource))
 	return err
 }
 
-// trafficOf returns a number that changes with each write to a resource of which this node is Primary.
-func trafficOf(resource string) (sectors uint64, _ error) {
-	running, err := client.ExamineNamed(resource)
-	for _, r := range running {
-		for _, d := range r.Devices {
-			sectors += d.Stats.Write
-		}
+// trafficOf returns a number that changes with each write to a resource of which this node is Primary. It returns 0 if it cannot
+// tell, because only a disk counts writes. r may be nil.
+func trafficOf(r *control.Resource) uint64 {
+	if r == nil {
+		return 0
 	}
-	return sectors, err
+	traffic := uint64(1)
+	for _, d := range r.Devices {
+		if d.Info.DiskState != genl.UpToDate {
+			return 0
+		}
+		traffic += d.Stats.Write
+	}
+	return traffic
 }
 
 func (a *agent) write(ctx context.Context, q *request) (int64, error) {
 	// Nothing keeps a further client from a socket before the restore has begun. If one has written, the volumes are read.
 	a.job.Base = func() string {
-		if now, err := trafficOf(q.Resource); err != nil || now != a.traffic {
+		running, err := client.ExamineNamed(q.Resource)
+		if err != nil || a.traffic == 0 || trafficOf(control.FindResource(running, q.Resource)) != a.traffic {
 			return ""
 		}
 		return q.Name
