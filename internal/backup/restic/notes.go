@@ -132,7 +132,7 @@ func catalogOf(all []snapshot) (*catalog, error) {
 	for _, n := range c.notes {
 		c.apply(n)
 	}
-	slices.SortStableFunc(c.states, func(a, b state) int { return cmp.Compare(a.Number, b.Number) })
+	slices.SortStableFunc(c.states, func(a, b state) int { return cmp.Or(cmp.Compare(a.Number, b.Number), a.Time.Compare(b.Time)) })
 	return c, nil
 }
 

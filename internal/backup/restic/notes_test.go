@@ -120,3 +120,22 @@ func TestEachPieceOfALargeVolumeHasItsPath(t *testing.T) {
 		}
 	}
 }
+
+// Two senders that begin in one second give their states one name. That stands for the one which lacks no write of the other.
+func TestOneNameForTwoStates(t *testing.T) {
+	s := &shelf{}
+	second := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
+	for _, fraction := range []time.Duration{2, 3, 1} {
+		s.now = second.Add(fraction - time.Hour)
+		s.state(1, fmt.Sprintf("snapshot.at%d", fraction))
+	}
+	c, err := catalogOf(s.all)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for word, want := range map[string]int{"": 3, "1": 3, c.states[0].Name(): 3, "at1": 1, "at2": 2} {
+		if got, err := c.choose(word); err != nil || got.Time.Nanosecond() != want {
+			t.Errorf("%q stands for %+v (%v), want that of nanosecond %d", word, got, err, want)
+		}
+	}
+}

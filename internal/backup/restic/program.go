@@ -61,6 +61,8 @@ var (
 // newer releases for a quarter of an hour. A listing comes first in every command, and has less patience.
 const firstPatience, patience = 45 * time.Second, 150 * time.Second
 
+const lockPatience = 30 * time.Second
+
 // A run is one start of restic.
 type run struct {
 	args     []string
@@ -123,14 +125,21 @@ func (r *Repository) environment() (env []string) {
 			env = append(env, "HOME="+self.HomeDir)
 		}
 	}
-	return slices.Concat(env, r.Env, []string{"RESTIC_REPOSITORY=" + r.Location, "RESTIC_PASSWORD=" + r.Password})
+	// Newer releases list only the snapshots of RESTIC_HOST, which a file of keys may have for the backups of other programs.
+	return slices.Concat(env, r.Env, []string{"RESTIC_REPOSITORY=" + r.Location, "RESTIC_PASSWORD=" + r.Password, "RESTIC_HOST="})
 }
 
-// do runs restic to its end. If a lock is in the way, it has restic remove those that are stale, and tries once more.
+// do runs restic to its end. If a lock is in the way, it has restic remove those that are stale, and tries once more. A backup
+// also waits for the few seconds in which another sender forgets, because all that it has read would be read again.
 func (r *Repository) do(ctx context.Context, c *run) error {
 	err := r.doOnce(ctx, c)
 	if errors.Is(err, errLocked) && r.doOnce(ctx, &run{args: []string{"unlock"}}) == nil {
 		err = r.doOnce(ctx, c)
+	}
+	for began := time.Now(); errors.Is(err, errLocked) && c.args[0] == "backup" && time.Since(began) < lockPatience; {
+		if err = pause.For(ctx, time.Second); err == nil {
+			err = r.doOnce(ctx, c)
+		}
 	}
 	return err
 }

@@ -123,7 +123,10 @@ func (r *Repository) readTable(ctx context.Context, s *state) (*table, error) {
 	name, t := "the table of "+s.Name(), &table{}
 	end := bytes.IndexByte(file, '\n') + 1
 	if err := tableKind.Decode(name, file[:end], t); err != nil {
-		return nil, err
+		if refused, is := errors.AsType[*stored.Error](err); is && refused.IsOfLaterRelease {
+			return nil, err
+		}
+		return nil, fmt.Errorf("%w: %w", folder.ErrDamaged, err)
 	}
 	fits := func(p *pieces, v folder.Volume) bool {
 		return p != nil && p.Number == v.Number && p.Size == v.Size && p.PieceSize > 0 && p.PieceSize%mib == 0 && p.PieceSize <= 1<<30

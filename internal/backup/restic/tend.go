@@ -121,7 +121,11 @@ func (r *Repository) tend(ctx context.Context, c *catalog, frees bool) error {
 	if err := r.forget(ctx, c); err != nil || !isDue && !frees {
 		return err
 	}
+	// A repacking needs room, and restic removes no pack before it has ended. A full store can still lose the packs that nothing uses.
 	_, err := r.output(ctx, "prune", "--quiet")
+	if err != nil && !errors.Is(err, errLocked) {
+		_, err = r.output(ctx, "prune", "--quiet", "--max-repack-size", "0")
+	}
 	return err
 }
 
@@ -158,8 +162,19 @@ func (r *Repository) check(ctx context.Context, c *catalog, extent string) (err 
 
 // mend ends the doubt if the whole repository can be read.
 func (r *Repository) mend(ctx context.Context, c *catalog) error {
-	if err := r.check(ctx, c, "--read-data"); err != nil || c.damage == "" {
+	if err := r.check(ctx, c, "--read-data"); err != nil {
 		return err
+	}
+	// "restic repair snapshots" cuts the lost blobs out of a file, and keeps the tags. A check then finds nothing wrong with a table.
+	for _, s := range c.states {
+		if _, err := r.readTable(ctx, &s); errors.Is(err, folder.ErrDamaged) {
+			return fmt.Errorf("%w. Give this one up with 'restic forget %.8s %.8s', and repeat the command", err, s.note.ID, s.data.ID)
+		} else if err != nil {
+			return err
+		}
+	}
+	if c.damage == "" {
+		return nil
 	}
 	return r.addNote(ctx, c, note{IsMended: true}, nil)
 }

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -76,5 +77,13 @@ func TestOnlyAMissingRepositoryLooksEmpty(t *testing.T) {
 		if saysMissing().MatchString("Fatal: unable to open config file: "+words) != want {
 			t.Errorf("%q is not taken for missing=%v", words, want)
 		}
+	}
+}
+
+func TestKeysCannotHideSnapshots(t *testing.T) {
+	command := exec.Command("printenv", "RESTIC_HOST")
+	command.Env = (&Repository{Env: []string{"RESTIC_HOST=alpha"}}).environment()
+	if host, err := command.Output(); err != nil || string(host) != "\n" {
+		t.Errorf("restic lists only the snapshots of %q (%v)", host, err)
 	}
 }

@@ -29,6 +29,7 @@ type Writer struct {
 	catalog    *catalog
 	request    folder.Request
 
+	number int64    // That of the new state.
 	before *table   // That of the newest state, or nil.
 	table  *table   // That of the last pass, and at first the same as before.
 	data   snapshot // It has the data of table.
@@ -74,6 +75,10 @@ func (w *Writer) Begin(ctx context.Context, q folder.Request, _ folder.Progress)
 	c := w.catalog
 	if w.request = q; c.damage != "" && !q.Force {
 		return fmt.Errorf("%w: %s. A new state would share the damaged data. Mend the repository, and run 'urbdadm backup --repair'", folder.ErrDamaged, c.damage)
+	}
+	// The catalog is from before the view. So a state that others overtake does not pass for newer than theirs.
+	if w.number = 1; c.newest() != nil {
+		w.number += c.newest().Number
 	}
 	if err := w.admit(q); err != nil || q.IsSecondPass {
 		return err
@@ -287,10 +292,7 @@ func (w *Writer) Commit(ctx context.Context) (folder.State, error) {
 	if err := w.admit(q); err != nil {
 		return folder.State{}, err
 	}
-	s := folder.State{Number: 1, Source: q.Source, Attached: len(q.Attachments), Whole: time.Now().UTC()}
-	if newest := w.catalog.newest(); newest != nil {
-		s.Number += newest.Number
-	}
+	s := folder.State{Number: w.number, Source: q.Source, Attached: len(q.Attachments), Whole: time.Now().UTC()}
 	if q.Snapshot != "" {
 		s.Holds = []string{folder.SnapshotHolder(q.Snapshot)}
 	}
@@ -303,7 +305,18 @@ func (w *Writer) Commit(ctx context.Context) (folder.State, error) {
 		}
 	}
 	label := stateTag + strings.TrimSuffix(s.Name()+":"+w.key+":"+q.Snapshot, ":")
-	return s, w.repository.addNote(ctx, w.catalog, note{Data: w.key, Tree: w.data.Tree, State: &s}, w.table.write, label)
+	if err := w.repository.addNote(ctx, w.catalog, note{Data: w.key, Tree: w.data.Tree, State: &s}, w.table.write, label); err != nil {
+		return s, err
+	}
+	// Until the note, another sender may have taken the data for the remains of a backup that has failed long ago.
+	c, err := w.repository.readCatalog(ctx)
+	if err != nil {
+		return s, err
+	}
+	if w.catalog = c; c.state(w.key) == nil {
+		return s, errors.New("the new state was forgotten while it was stored. Check the clocks of the nodes, and repeat the command")
+	}
+	return s, nil
 }
 
 // Prune tends the repository. That may fail, as in a store that only appends, and the backup is good all the same.

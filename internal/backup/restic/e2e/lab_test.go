@@ -31,6 +31,12 @@ func check(t testing.TB, err error) {
 	}
 }
 
+func needLongRun(t *testing.T) {
+	if os.Getenv("URBD_LIFE") == "" {
+		t.Skip("run: make long JOB=backup-restic")
+	}
+}
+
 func noise(seed byte, size int) []byte {
 	b := make([]byte, size)
 	_, _ = rand.NewChaCha8([32]byte{seed}).Read(b) // It never fails.

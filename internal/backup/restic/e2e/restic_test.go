@@ -58,10 +58,8 @@ func TestLifeOfARepository(t *testing.T) {
 	s.sh("urbdadm doctor || :; stat -c %a /var/lib/urbd/places/r0.json", "and FUSE work", "\n600")
 }
 
-func TestTroubles(t *testing.T) {
+func TestRefusals(t *testing.T) {
 	s := newSite(t)
-	s.write(0, noise(1, 2*mib))
-	s.sh(backUp + " --keep-last 1")
 	s.put("wrong", "open-barley")
 	s.put("own", "RESTIC_PASSWORD=open-sesame")
 	for script, said := range map[string]string{
@@ -77,6 +75,13 @@ func TestTroubles(t *testing.T) {
 	} {
 		s.exits(1, "urbdadm "+script, said)
 	}
+}
+
+func TestTroubles(t *testing.T) {
+	needLongRun(t)
+	s := newSite(t)
+	s.write(0, noise(1, 2*mib))
+	s.sh(backUp + " --keep-last 1")
 	s.exits(1, "mv repo away; trap 'mv away repo' EXIT; "+backUp, "is not there", "--anew")
 
 	t.Log("A restic that is killed makes no state, and neither does one whose view has failed, whatever it has stored.")
