@@ -42,8 +42,18 @@ var jobs = []job{
 		commands:  []string{storm + "URBD_STORM_ONLY=$ONLY " + endlessTest + "-run ^TestBackupStorm$ ./internal/backup/farcopy/e2e"},
 	},
 	{
-		name: "backup-life", about: "a repeated backup through the renewal of all nodes, and a store of restic that fails",
-		commands: []string{"URBD_LIFE=1 " + endlessTest + "-run ^TestSchedule|^TestStoreThatFails$ ./internal/backup/farcopy/e2e ./internal/backup/restic"},
+		name: "undo-storm", about: "snapshots and interrupted rollbacks through fail-overs and resizes; each state is restored; PLACE is restic or folder",
+		variables: []variable{{"SECONDS", "1200"}, {"SEED", ""}, {"PLACE", "restic"}},
+		commands:  []string{storm + endlessTest + "-run ^TestUndoStorm$ ./internal/backup/farcopy/e2e -place $PLACE"},
+	},
+	{
+		name: "backup-life", about: "a repeated backup through the renewal of all nodes, a killed rollback of a service, and a store of restic that fails",
+		commands: []string{"URBD_LIFE=1 " + endlessTest + "-run ^TestSchedule|^TestKilledRollback|^TestStoreThatFails$ ./internal/backup/farcopy/e2e ./internal/backup/restic"},
+	},
+	{
+		name: "backup-restic", about: "a repository that is full, damaged, or has several senders, and a restic that is killed; RESTIC is the program",
+		variables: []variable{{"RESTIC", "restic"}},
+		commands:  []string{"URBD_LIFE=1 " + endlessTest + "./internal/backup/restic/e2e -restic $RESTIC"},
 	},
 	{
 		name: "backup-s3", about: "PostgreSQL with a backup in S3: a rollback, its undoing, and a new start; WEED is the program of SeaweedFS",

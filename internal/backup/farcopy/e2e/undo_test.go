@@ -68,13 +68,7 @@ func TestSnapshotAndRollback(t *testing.T) {
 	alpha.Sh("echo new >/srv/db/file")
 	expect(t, gamma.Sh(rollBack), "Stop the service", "'"+undo+"' undoes that", "runs on alpha again")
 	s.expectFile(t, "old")
-
-	t.Log("A rollback that is killed leaves no service on half a volume, and is repeated.")
-	alpha.Put("/etc/killer", "#!/bin/sh\nexec strace -f -o /dev/null -e trace=writev -e inject=writev:signal=KILL:when=1 \"$@\"\n")
-	refused(t, alpha, "sh /etc/killer "+undo)
-	alpha.Await(demo, "a refusal", func(s servicefile.Status) bool { return strings.Contains(s.Obstacle, "has only a part") })
-	refused(t, beta, "urbdadm snapshot demo half", "has only a part")
-	expect(t, beta.Sh(undo), "are not kept", "The service of demo runs")
+	beta.Sh(undo)
 	s.expectFile(t, "new")
 
 	t.Log("The name stands for the place, and only its own command deletes a snapshot.")
@@ -85,4 +79,21 @@ func TestSnapshotAndRollback(t *testing.T) {
 	expect(t, beta.Sh("urbdadm backup demo --prune"), "States in the folder: 3.")
 	expect(t, alpha.Sh("urbdadm service demo remove --yes; echo demo | urbdadm destroy demo"), "far:/srv/backup")
 	s.cluster.Each(func(m *servicelab.Machine) { m.Sh("! ls /var/lib/urbd/places/*") })
+}
+
+// A rollback that is killed leaves no service on half a volume, and is repeated.
+func TestKilledRollbackOfAService(t *testing.T) {
+	needLongRun(t)
+	const rollBack = "urbdadm rollback demo kept"
+	s := newSite(t, lab.Options{DiskMB: 16})
+	alpha, beta := s.alpha, s.beta
+	s.withService()
+	alpha.Sh("echo old >/srv/db/file; urbdadm snapshot demo kept --to far:/srv/backup; echo new >/srv/db/file")
+	refused(t, alpha, "strace -f -o /dev/null -e trace=writev -e inject=writev:signal=KILL:when=1 "+rollBack)
+	alpha.Await(demo, "a refusal", func(s servicefile.Status) bool { return strings.Contains(s.Obstacle, "has only a part") })
+	refused(t, beta, "urbdadm snapshot demo half", "has only a part")
+	expect(t, beta.Sh(rollBack), "are not kept", "The service of demo runs")
+	s.expectFile(t, "old")
+	beta.Sh("urbdadm rollback demo before-rollback-1")
+	s.expectFile(t, "new")
 }
