@@ -28,17 +28,11 @@ func TestJobsNameWhatExists(t *testing.T) {
 				t.Errorf("%s: a command uses %s, which is not among the variables", j.name, name)
 			}
 		}
-		for _, command := range j.commands {
-			args, from := expand(command, defaults), top
-			if i := slices.Index(args, "-C"); i > 0 && args[i-1] == "go" {
-				from = filepath.Join(top, args[i+1])
-			}
-			for _, arg := range args {
-				if strings.HasPrefix(arg, "./") || strings.HasPrefix(arg, "scripts/") {
-					dir, _, _ := strings.Cut(arg, "/...")
-					if _, err := os.Stat(filepath.Join(from, dir)); err != nil {
-						t.Errorf("%s: %v", j.name, err)
-					}
+		for _, arg := range expand(text, defaults) {
+			if strings.HasPrefix(arg, "./") || strings.HasPrefix(arg, "scripts/") {
+				dir, _, _ := strings.Cut(arg, "/...")
+				if _, err := os.Stat(filepath.Join(top, dir)); err != nil {
+					t.Errorf("%s: %v", j.name, err)
 				}
 			}
 		}
