@@ -137,7 +137,8 @@ func (a *Agent) becomePrimary(ctx context.Context, v *volume.Volume, path string
 		return fmt.Errorf("a pod from before the fail-over still has %s open on this node. End it", v.ID)
 	}
 	if c.MayPromote && c.Size < v.Size { // A kernel before 6.16 can grow the volume only now.
-		if err := adm(ctx, "resize", v.ID); err != nil {
+		// The pool has given zeroes. A pod should not wait for a second pass over a logical volume.
+		if err := adm(ctx, "resize", v.ID, "--keep-data"); err != nil {
 			a.log.Warn().Str("volume", v.ID).Err(err).Msg("the volume keeps its size for now")
 		}
 	}

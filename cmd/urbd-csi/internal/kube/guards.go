@@ -144,7 +144,7 @@ func (c *Cluster) setBudget(ctx context.Context, t *core.PodTemplate, least int,
 	for _, h := range holds {
 		selected.Values = append(selected.Values, string(h))
 	}
-	b.Spec = policy.PodDisruptionBudgetSpec{MinAvailable: new(intstr.FromInt(least)), Selector: &meta.LabelSelector{MatchExpressions: []meta.LabelSelectorRequirement{selected}}}
+	b.Spec = policy.PodDisruptionBudgetSpec{MinAvailable: new(intstr.FromInt32(int32(least))), Selector: &meta.LabelSelector{MatchExpressions: []meta.LabelSelectorRequirement{selected}}}
 	q := c.budgets.Post()
 	if b.ResourceVersion != "" {
 		q = c.budgets.Put().Name(b.Name)
