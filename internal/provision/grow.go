@@ -108,6 +108,9 @@ func (c *change) resize(p *participant) error {
 	}
 	grow := func() error {
 		_, err := p.do(stepResize, changeRequest{KeepsRoom: c.spec.KeepsRoom && canZeroRoom(p)})
+		if err != nil && c.refresh(nodes) == nil && c.hasGrown(p) { // The resync of that growth has refused ours.
+			return nil
+		}
 		return err
 	}
 	switch blocker := c.growthBlocker(); {
