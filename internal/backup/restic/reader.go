@@ -100,7 +100,10 @@ func (r *Reader) start(id pieceID) *fetch {
 		}
 	}
 	_, length := id.volume.place(id.index)
-	f := &fetch{pieceID: id, done: make(chan struct{}), data: slices.Grow(buffer[:0], int(length))[:length]}
+	if int64(cap(buffer)) < length {
+		buffer = make([]byte, id.volume.PieceSize)
+	}
+	f := &fetch{pieceID: id, done: make(chan struct{}), data: buffer[:length]}
 	r.fetches = append(r.fetches, f)
 	r.running.Go(func() {
 		defer close(f.done)
