@@ -16,6 +16,8 @@ func TestDigestCoversEveryEffect(t *testing.T) {
 		"Send.Packet",       // Node.send adds its bytes.
 		"States",            // They only repeat the trace for listeners, and lives leave them off.
 		"Answers", "Coming", // Only a Guard hears them, and what it makes of them is in the later effects.
+		// Only the daemon's zeroing of new room heeds these, and the simulator does not play that.
+		"Resize.HasGrown", "Resize.Zeroes", "Resize.KeepsData", "Resize.AssumesClean",
 	}
 	var fx replication.Effects
 	sum := func() (d digest) {

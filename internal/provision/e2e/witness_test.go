@@ -169,7 +169,7 @@ func TestReplacedServerComesBack(t *testing.T) {
 
 	beta.Boot()
 	beta.Run("urbdadm", "up", "demo")
-	awaitOutput(t, beta, "urbdadm health demo", "it has been removed or replaced")
+	awaitOutput(t, beta, "urbdadm health demo", "has been removed") // alpha or the witness says so, whichever is first.
 	awaitOutput(t, beta, "urbdadm health demo", "urbdadm destroy demo")
 	beta.Run("urbdadm", "primary", "--force", "demo")
 	beta.Kill()

@@ -20,7 +20,7 @@ const (
 	aimedDigest    = "bc95ee43e209a633"
 	v08Digest      = "69a9eea6082a5cb4"
 	sickDigest     = "b708b5f8d2e126e9"
-	rotDigest      = "dac33f7dd2549248"
+	rotDigest      = "1b86f63ff66068ed"
 	kernelsDigest  = "1ed63badb7c7c852"
 	sumsDigest     = "3693dbc2f8dcc469"
 	pairSumsDigest = "1616f33078bf03c7"

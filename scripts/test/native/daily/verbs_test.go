@@ -40,6 +40,8 @@ var testedElsewhere = map[string][]string{
 	"backup":      backupTests,
 	"backup-node": backupTests,
 	"restore":     {features + "backup/e2e/restore_test.go", "TestRestore_Refusals", "TestRestore_RepeatedAfterInterruption"},
+	"snapshot":    {features + "backup/farcopy/e2e/undo_test.go", "TestSnapshotAndRollback"},
+	"rollback":    {features + "backup/farcopy/e2e/undo_test.go", "TestSnapshotAndRollback", "TestKilledRollbackOfAService"},
 
 	"notify":   {features + "notify/e2e/notify_test.go", "TestMessages"},
 	"notifier": {features + "notify/e2e/notify_test.go", "TestMessages"},
