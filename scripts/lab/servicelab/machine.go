@@ -19,8 +19,8 @@ import (
 	"github.com/urbd/urbd/ublk"
 )
 
-// patience is how long a command or an event may take.
-const patience = 90 * time.Second
+// patience is how long a command or an event may take. Three machines in one emulated guest need 90 seconds to start PostgreSQL.
+const patience = 3 * time.Minute
 
 // A Machine is a node with a systemd.
 type Machine struct {
