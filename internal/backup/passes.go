@@ -98,7 +98,7 @@ func lacksChanges(v view.Volume) bool {
 func (o *Options) viewOptions(status folder.Status, since string) view.Options {
 	// restic reads whole pieces, in an order of its own.
 	return view.Options{Resource: o.Resource, Scratch: o.Scratch, ScratchLimit: o.ScratchLimit, Follower: status.ID, Since: since,
-		Once: o.Place.Restic == "", GivesWay: true, Force: o.Force}
+		Once: o.Place.Restic == "", GivesWay: true, IsUrgent: o.IsUrgent, Force: o.Force}
 }
 
 // openView opens a view whose changes are all that the folder lacks.

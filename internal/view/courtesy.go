@@ -33,8 +33,9 @@ const (
 // application waits behind no more than one. The reader also pauses in proportion to how busy the disks are. Time in which
 // it waits for a slow link costs nobody anything.
 type courtesy struct {
-	keepsUp bool
-	cpuTime func() time.Duration // It returns what the process has used so far.
+	keepsUp  bool
+	isUrgent bool
+	cpuTime  func() time.Duration // It returns what the process has used so far.
 
 	pausing chan struct{} // It has an element during a pause. All readers wait for that.
 	began   time.Time     // When the turn began, and what the two sums were then.
@@ -69,13 +70,14 @@ func (c *courtesy) noteBusy(sum time.Duration) {
 	}
 }
 
-// read calls do, which reads the disk at an offset, when its turn has come. It does not pause if stop is closed.
-func (c *courtesy) read(offset int64, stop <-chan struct{}, do func() error) error {
+// read calls do, which reads the disk from an offset on, when its turn has come. do makes one request at a time, and begins none
+// after a turn. read does not pause if stop is closed.
+func (c *courtesy) read(offset int64, stop <-chan struct{}, do func() (requests int, _ error)) error {
 	isAlone := c.enter(offset)
 	c.giveWay(stop)
 	began := time.Now()
-	err := do()
-	c.leave(time.Since(began), isAlone)
+	requests, err := do()
+	c.leave(time.Since(began), max(requests, 1), isAlone)
 	return err
 }
 
@@ -97,13 +99,13 @@ func (c *courtesy) enter(offset int64) (isAlone bool) {
 	return isAlone
 }
 
-func (c *courtesy) leave(took time.Duration, wasAlone bool) {
+func (c *courtesy) leave(took time.Duration, requests int, wasAlone bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.reading += took; !wasAlone {
 		return
 	}
-	c.usualRead += (took - c.usualRead) / 8
+	c.usualRead += (took/time.Duration(requests) - c.usualRead) / 8
 	if c.isTaken = len(c.waiting) > 0; c.isTaken {
 		close(c.waiting[0].admit)
 		c.waiting = c.waiting[1:]
@@ -147,6 +149,9 @@ func (c *courtesy) endTurn(now time.Time) (pause time.Duration) {
 	}
 	forDisk := perRead * float64(min(c.reading, worked))
 	forCPU := cpuPause * min(load/cpuLoad, 1) * float64(min(usedCPU-c.cpu, 2*worked))
+	if c.keepsUp && c.isUrgent {
+		forCPU = min(forCPU, float64(worked))
+	}
 	c.paused = min(time.Duration(max(forDisk, forCPU)), longestPause)
 	c.began, c.cpu, c.wasBusy, c.reading = now, usedCPU, c.busy, 0
 	return c.paused

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -30,7 +31,8 @@ const slowRequest = time.Second
 
 // ask runs a system call on the disk. No signal ends such a call while the disk hangs, so it is left behind if the view
 // fails or the patience ends. It may write to its buffer later, when no read of this view succeeds any more.
-func (v *volume) ask(at protocol.Place, call func(fd int) error) error {
+// at returns the place that the call has come to.
+func (v *volume) ask(at func() protocol.Place, call func(fd int) error) error {
 	if err := v.view.Err(); err != nil {
 		return err
 	}
@@ -53,11 +55,11 @@ func (v *volume) ask(at protocol.Place, call func(fd int) error) error {
 		return err
 	case <-v.view.broken:
 		if time.Since(begun) >= slowRequest { // The drive may have been left behind over a bad sector, which is then to be mended.
-			_ = tell(v.view.resource, at, time.Second)
+			_ = tell(v.view.resource, at(), time.Second)
 		}
 		return v.view.err
 	case <-patience.C:
-		_ = tell(v.view.resource, at, time.Second) // The daemon then waits for the disk too, and gives it up.
+		_ = tell(v.view.resource, at(), time.Second) // The daemon then waits for the disk too, and gives it up.
 		return v.view.fail(fmt.Errorf("the disk of volume %d has not answered for %v. See 'urbdadm health %s'", v.number, diskPatience, v.view.resource))
 	}
 }
@@ -68,16 +70,43 @@ func (v *volume) readDisk(p []byte, offset int64) error {
 	if !isDirect {
 		whole = Buffer((int(skip) + len(p) + alignment - 1) &^ (alignment - 1))
 	}
-	at := protocol.Place{Volume: v.number, Offset: offset, Length: int64(len(p))}
-	err := v.ask(at, func(fd int) error { return readAtLeast(fd, whole, offset-skip, int(skip)+len(p)) })
-	switch {
-	case err == nil && !isDirect:
+	at := v.place(Range{offset, int64(len(p))})
+	err := v.ask(func() protocol.Place { return at }, func(fd int) error { return readAtLeast(fd, whole, offset-skip, int(skip)+len(p)) })
+	if err == nil && !isDirect {
 		copy(p, whole[skip:])
+	}
+	return v.explainRead(at, err)
+}
+
+func (v *volume) place(r Range) protocol.Place {
+	return protocol.Place{Volume: v.number, Offset: r.Offset, Length: r.Length}
+}
+
+// readRow reads one range after the other into p for as long as a turn lasts, and returns their number. All are aligned.
+func (v *volume) readRow(p []byte, ranges []Range) (count int, _ error) {
+	var present atomic.Int64
+	at := func() protocol.Place { return v.place(ranges[present.Load()]) }
+	err := v.ask(at, func(fd int) error {
+		for i, began := 0, time.Now(); i == 0 || i < len(ranges) && time.Since(began) < turn; i++ {
+			present.Store(int64(i))
+			r := ranges[i]
+			if err := readAtLeast(fd, p[:r.Length], r.Offset, int(r.Length)); err != nil {
+				return err
+			}
+			p = p[r.Length:]
+		}
+		return nil
+	})
+	return int(present.Load()) + 1, v.explainRead(at(), err)
+}
+
+func (v *volume) explainRead(at protocol.Place, err error) error {
+	switch {
 	case err == nil, errors.Is(err, ErrBroken):
 	case errors.Is(err, unix.EIO), errors.Is(err, unix.ENODATA), errors.Is(err, unix.EILSEQ), errors.Is(err, unix.EBADMSG):
 		return v.haveMended(at)
 	default:
-		return errors.Join(v.view.Err(), fmt.Errorf("read the disk of volume %d at offset %d: %w", v.number, offset, err))
+		return errors.Join(v.view.Err(), fmt.Errorf("read the disk of volume %d at offset %d: %w", v.number, at.Offset, err))
 	}
 	return err
 }
@@ -111,7 +140,7 @@ func (v *volume) haveMended(at protocol.Place) error {
 
 func (v *volume) seek(offset int64, whence int) (int64, error) {
 	found := make(chan int64, 1)
-	err := v.ask(protocol.Place{Volume: v.number, Offset: offset, Length: alignment}, func(fd int) error {
+	err := v.ask(func() protocol.Place { return v.place(Range{offset, alignment}) }, func(fd int) error {
 		at, err := disk.SeekData(fd, offset, whence)
 		found <- at
 		return err

@@ -128,21 +128,43 @@ func (f *frozen) take(in *bufio.Reader, buf []byte) error {
 // sync returns when the scratch file has every block that was overwritten before the call. It also returns the checksums
 // of those blocks of a range that have not been written since the instant. The range begins at a block.
 func (v *volume) sync(offset, length int64) (protocol.Sums, error) {
-	f, question := v.view, protocol.Frame{Kind: protocol.Sync}
-	if length -= length % blockSize; v.hasSums && length > 0 {
-		question = protocol.Frame{Kind: protocol.Check, Volume: v.index, Offset: offset, Length: uint32(length)}
+	all, err := v.syncAll([]Range{{offset, length}})
+	if err != nil {
+		return nil, err
 	}
-	answered := make(chan protocol.Sums, 1)
+	return all[0], nil
+}
+
+// syncAll is sync for some ranges, in one round trip.
+func (v *volume) syncAll(ranges []Range) ([]protocol.Sums, error) {
+	asked := ranges
+	if !v.hasSums { // One answer holds for all.
+		asked = ranges[:1]
+	}
+	f, answered := v.view, make(chan protocol.Sums, len(asked))
+	var questions bytes.Buffer
+	for _, r := range asked {
+		question := protocol.Frame{Kind: protocol.Sync}
+		if length := r.Length - r.Length%blockSize; v.hasSums && length > 0 {
+			question = protocol.Frame{Kind: protocol.Check, Volume: v.index, Offset: r.Offset, Length: uint32(length)}
+		}
+		_ = question.Write(&questions) // A buffer takes everything.
+	}
 	f.sendMu.Lock()
 	f.waitMu.Lock()
-	f.waiting = append(f.waiting, answered)
-	f.waitMu.Unlock()
-	_ = question.Write(f.conn) // If the connection has ended, receive finds out why.
-	f.sendMu.Unlock()
-	select {
-	case sums := <-answered:
-		return sums, nil
-	case <-f.broken:
-		return nil, f.err
+	for range asked {
+		f.waiting = append(f.waiting, answered)
 	}
+	f.waitMu.Unlock()
+	_, _ = questions.WriteTo(f.conn) // If the connection has ended, receive finds out why.
+	f.sendMu.Unlock()
+	sums := make([]protocol.Sums, len(ranges))
+	for i := range asked {
+		select {
+		case sums[i] = <-answered:
+		case <-f.broken:
+			return nil, f.err
+		}
+	}
+	return sums, nil
 }

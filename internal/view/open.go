@@ -48,7 +48,7 @@ func open(o Options) (*frozen, error) {
 	if err != nil {
 		return nil, errors.Join(err, conn.Close(), f.closeFiles())
 	}
-	f.courtesy.keepsUp, f.courtesy.cpuTime = o.KeepsUp, cpuTime
+	f.courtesy.keepsUp, f.courtesy.isUrgent, f.courtesy.cpuTime = o.KeepsUp, o.IsUrgent, cpuTime
 	f.courtesy.begin()
 	go f.receive(in)
 	return f, nil

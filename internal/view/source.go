@@ -41,11 +41,23 @@ var sharedBuffers = sync.Pool{New: func() any { return new(Buffer(longestShared)
 func (f *frozen) Gather(number int, p []byte, ranges []Range) error {
 	v := f.volumes[slices.IndexFunc(f.volumes, func(v *volume) bool { return v.number == number })]
 	for len(ranges) > 0 {
-		count, length := neighbours(ranges, f.courtesy.cheapGap())
-		if err := v.gather(p[:length], ranges[:count]); err != nil {
+		var err error
+		gap := f.courtesy.cheapGap()
+		count := scattered(ranges)
+		if gap == 0 && count > 1 && isAligned(p[:blockSize]) {
+			count, err = v.gatherRow(p, ranges[:count])
+		} else {
+			var length int64
+			count, length = neighbours(ranges, gap)
+			err = v.gather(p[:length], ranges[:count])
+		}
+		if err != nil {
 			return err
 		}
-		p, ranges = p[length:], ranges[count:]
+		for _, r := range ranges[:count] {
+			p = p[r.Length:]
+		}
+		ranges = ranges[count:]
 	}
 	return nil
 }
@@ -77,4 +89,38 @@ func (v *volume) gather(p []byte, ranges []Range) error {
 		p = p[copy(p, whole[r.Offset-first:][:r.Length]):]
 	}
 	return nil
+}
+
+// scattered returns how many of the first ranges are short and of whole blocks.
+func scattered(ranges []Range) int {
+	if i := slices.IndexFunc(ranges, func(r Range) bool { return r.Length > longestShared || (r.Offset|r.Length)%blockSize != 0 }); i >= 0 {
+		return i
+	}
+	return len(ranges)
+}
+
+// gatherRow reads as many of some scattered ranges as fit into a turn, and returns their number. They share the second step of a
+// read, because a round trip to the daemon takes longer than a read of a fast disk.
+func (v *volume) gatherRow(p []byte, ranges []Range) (count int, _ error) {
+	err := v.inItsTurn(ranges[0].Offset, func() (_ int, err error) {
+		count, err = v.readRow(p, ranges)
+		return count, err
+	})
+	if err != nil {
+		return 0, err
+	}
+	sums, err := v.syncAll(ranges[:count])
+	if err != nil {
+		return 0, err
+	}
+	for i, r := range ranges[:count] {
+		if err := v.scratch.overlay(p[:r.Length], r.Offset); err != nil {
+			return 0, v.view.fail(err)
+		}
+		if err := v.check(p[:r.Length], r.Offset, sums[i], r); err != nil {
+			return 0, err
+		}
+		p = p[r.Length:]
+	}
+	return count, nil
 }

@@ -27,6 +27,8 @@ type Options struct {
 	GivesWay bool
 	// KeepsUp gives a reader that gives way half of the disk's time, however busy that is, unless the view is thawed.
 	KeepsUp bool
+	// IsUrgent lets a reader that keeps up also have half of the time on a CPU, because somebody waits for it.
+	IsUrgent bool
 
 	// Force opens the view although its data may be old, or a scrub has found wrong blocks on the disk.
 	Force bool

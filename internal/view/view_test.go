@@ -76,7 +76,7 @@ func besideWrites(t *testing.T, keepsUp bool, think time.Duration) (reads, write
 		for range 16 {
 			all.Go(func() {
 				for time.Now().Before(end) {
-					_ = c.read(read.Add(1), nil, request)
+					_ = c.read(read.Add(1), nil, func() (int, error) { return 1, request() })
 					c.noteBusy(time.Duration(busy.Load()))
 				}
 			})
@@ -103,6 +103,16 @@ func TestReadersShareASlowDisk(t *testing.T) {
 	}
 	if reads, writes := besideWrites(t, true, 100*time.Millisecond); reads < 2*writes {
 		t.Errorf("an incremental backup makes %d reads beside %d writes", reads, writes)
+	}
+}
+
+func TestUrgentReaderHasHalfOfTheTime(t *testing.T) {
+	const worked = 20 * time.Millisecond
+	for keepsUp, want := range map[bool]time.Duration{true: worked, false: cpuPause * worked} {
+		pace := courtesy{keepsUp: keepsUp, isUrgent: true, began: time.Unix(1, 0), busy: time.Second, cpuTime: func() time.Duration { return worked }}
+		if got := pace.endTurn(pace.began.Add(worked)); got != want {
+			t.Errorf("a reader with keepsUp=%v pauses for %v, want %v", keepsUp, got, want)
+		}
 	}
 }
 

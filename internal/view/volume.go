@@ -76,23 +76,35 @@ func (v *volume) readBlocks(p []byte, offset int64) error {
 func (v *volume) read(p []byte, offset int64, wanted []Range) error {
 	sums, err := v.readUnchecked(p, offset)
 	for _, r := range wanted {
-		if err == nil && v.hasSums {
-			err = v.replaceRotten(p, offset, sums, r)
-		}
 		if err == nil {
-			err = v.checkKept(r.Offset, r.End())
+			err = v.check(p, offset, sums, r)
 		}
 	}
 	return err
 }
 
+// check sees to it that a range which has been read has the data of the instant. p and sums begin at offset.
+func (v *volume) check(p []byte, offset int64, sums protocol.Sums, r Range) error {
+	if v.hasSums {
+		if err := v.replaceRotten(p, offset, sums, r); err != nil {
+			return err
+		}
+	}
+	return v.checkKept(r.Offset, r.End())
+}
+
+// inItsTurn is courtesy.read, if the view gives way.
+func (v *volume) inItsTurn(offset int64, read func() (requests int, _ error)) error {
+	if v.view.givesWay {
+		return v.view.courtesy.read(offset, v.view.broken, read)
+	}
+	_, err := read()
+	return err
+}
+
 // readUnchecked makes the three steps of a read, and returns the checksums that the second has brought.
 func (v *volume) readUnchecked(p []byte, offset int64) (sums protocol.Sums, err error) {
-	if read := func() error { return v.readDisk(p, offset) }; v.view.givesWay {
-		err = v.view.courtesy.read(offset, v.view.broken, read)
-	} else {
-		err = read()
-	}
+	err = v.inItsTurn(offset, func() (int, error) { return 1, v.readDisk(p, offset) })
 	if err == nil {
 		sums, err = v.sync(offset, int64(len(p)))
 	}
