@@ -17,6 +17,8 @@ const (
 	HashSize = sha256.Size
 	// PerBatch bounds the blocks with data in a Batch, and also its runs.
 	PerBatch = 256
+	// MostListed bounds the runs of a list of differences that is kept in memory.
+	MostListed = 1 << 18
 	// MaxVolume is the size of the largest volume, in bytes. It is DRBD's limit.
 	MaxVolume = 1 << 50
 )

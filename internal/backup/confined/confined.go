@@ -210,6 +210,11 @@ func (f *File) Free(offset, length int64) {
 // WriteBack has the kernel begin to write the file out, and drop from its cache what it has written. It is only advice.
 func (f *File) WriteBack() { _ = unix.Fadvise(int(f.file.Fd()), 0, 0, unix.FADV_DONTNEED) }
 
+// Prefetch has the kernel begin to read a range into its cache. It is only advice.
+func (f *File) Prefetch(offset, length int64) {
+	_ = unix.Fadvise(int(f.file.Fd()), offset, length, unix.FADV_WILLNEED)
+}
+
 // IsLocked reports whether somebody else is known to have locked the file. It takes no lock itself.
 func (f *File) IsLocked() bool {
 	return filelock.IsClaimed(f.file)

@@ -23,8 +23,12 @@ func (r *Reader) HashesOf(ctx context.Context, volume int, runs []block.Run, dig
 		if run.IsZero {
 			continue
 		}
-		hashes := make([]block.Hash, run.Count)
-		if err := r.withChain(ctx, volume, run, func(layers chain) error { return layers.hashes(run.First, hashes) }); err != nil {
+		var hashes []block.Hash
+		err := r.withChain(ctx, volume, run, func(layers chain) (err error) {
+			hashes, err = layers.hashesOf([]block.Run{run})
+			return err
+		})
+		if err != nil {
 			return nil, err
 		}
 		all = append(all, hashes...)
@@ -35,20 +39,32 @@ func (r *Reader) HashesOf(ctx context.Context, volume int, runs []block.Run, dig
 	return all, nil
 }
 
-// hashes fills in the stored hashes of the blocks from first on.
-func (c chain) hashes(first int64, hashes []block.Hash) error {
-	clear(hashes)
-	return c.walk(first, first+int64(len(hashes)), func(p piece) error {
-		if p.IsZero {
-			return nil
-		}
-		return p.layer.readHashes(hashes[p.First-first:][:p.Count], p.at)
-	})
+// A proof lists blocks for which the tables and hashes of some layers are known to be right, because they make up the difference
+// between the sums of two states.
+type proof struct {
+	layers chain
+	runs   []block.Run // They ascend, and do not touch.
 }
 
-// DifferencesTo calls found, in ascending order, for the blocks of a volume that differ in the state base. It costs what the
-// layers between the two states hold. Its findings count only if it succeeds, because it ends by holding them against the sums
-// of both states.
+func (p proof) covers(run block.Run) bool {
+	i, _ := slices.BinarySearchFunc(p.runs, run.End(), func(r block.Run, end int64) int { return cmp.Compare(r.End(), end) })
+	return i < len(p.runs) && p.runs[i].First <= run.First
+}
+
+// withProof calls do with the layers of a volume, if its proof covers all of some runs.
+func (r *Reader) withProof(volume int, runs []block.Run, do func(chain) error) (isProven bool, _ error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	p := r.proofs[volume]
+	if slices.ContainsFunc(runs, func(run block.Run) bool { return !p.covers(run) }) {
+		return false, nil
+	}
+	return true, do(p.layers)
+}
+
+// DifferencesTo calls found, in ascending order, for the blocks of a volume that differ in the state base. That counts as
+// zeroes behind its end. It costs what the layers between the two states hold. Its findings count only if it succeeds, because it
+// ends by holding them against the sums of both states.
 func (r *Reader) DifferencesTo(ctx context.Context, volume int, base string, found func(block.Run) error) error {
 	other, err := NewReader(r.dir, base)
 	if err != nil {
@@ -56,8 +72,8 @@ func (r *Reader) DifferencesTo(ctx context.Context, volume int, base string, fou
 	}
 	defer other.Close()
 	ours, theirs := r.state.Volume(volume), other.state.Volume(volume)
-	if ours == nil || theirs == nil || theirs.Size < ours.Size {
-		return fmt.Errorf("the state %s lacks a part of volume %d of %s", base, volume, r.state.Name())
+	if ours == nil || theirs == nil {
+		return fmt.Errorf("the states %s and %s do not both have volume %d", base, r.state.Name(), volume)
 	}
 	var chains [2]chain
 	err = whileUnsettled(r.dir, func(*catalog) (err error) {
@@ -72,24 +88,61 @@ func (r *Reader) DifferencesTo(ctx context.Context, volume int, base string, fou
 	if err != nil {
 		return err
 	}
-	defer chains[0].close()
 	defer chains[1].close()
 
-	sum, end := ours.Sum, block.Count(ours.Size)
-	var hashes [2][block.PerBatch]block.Hash
-	err = apart(chains[0], chains[1]).walk(0, block.MaxVolume/block.Size, func(p piece) error {
-		err := errors.Join(context.Cause(ctx), chains[0].hashes(p.First, hashes[0][:p.Count]), chains[1].hashes(p.First, hashes[1][:p.Count]))
-		for i := int64(0); i < p.Count && err == nil; i++ {
-			if sum.Toggle(hashes[0][i], hashes[1][i]); hashes[0][i] != hashes[1][i] && p.First+i < end {
-				err = found(block.Run{First: p.First + i, Count: 1})
-			}
+	proven, sum := proof{layers: chains[0]}, ours.Sum
+	err = eachDifference(ctx, chains[0], chains[1], func(number int64, a, b block.Hash) error {
+		if sum.Toggle(a, b); number >= block.Count(ours.Size) {
+			return nil
 		}
-		return err
+		run := block.Run{First: number, Count: 1}
+		if len(proven.runs) <= block.MostListed {
+			proven.runs = block.Append(proven.runs, run)
+		}
+		return found(run)
 	})
 	if err == nil && sum != theirs.Sum {
 		err = damaged("volume %d: the layers between %s and %s do not have the blocks that were stored", volume, r.state.Name(), other.state.Name())
 	}
-	return r.unlessRemoved(err)
+	if err != nil {
+		proven.layers.close()
+		return r.unlessRemoved(err)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.proofs[volume].layers.close()
+	r.proofs[volume] = proven
+	return nil
+}
+
+// eachDifference calls found, in ascending order, for each block that has another hash in b than in a.
+func eachDifference(ctx context.Context, a, b chain, found func(number int64, inA, inB block.Hash) error) error {
+	var runs []block.Run
+	blocks := int64(0)
+	compare := func() error {
+		inA, errA := a.hashesOf(runs)
+		inB, errB := b.hashesOf(runs)
+		err := errors.Join(context.Cause(ctx), errA, errB)
+		for _, run := range runs {
+			for number := run.First; number < run.End() && err == nil; number, inA, inB = number+1, inA[1:], inB[1:] {
+				if inA[0] != inB[0] {
+					err = found(number, inA[0], inB[0])
+				}
+			}
+		}
+		runs, blocks = runs[:0], 0
+		return err
+	}
+	err := apart(a, b).walk(0, block.MaxVolume/block.Size, func(p piece) error {
+		if runs, blocks = append(runs, block.Run{First: p.First, Count: p.Count}), blocks+p.Count; blocks < mostAhead {
+			return nil
+		}
+		return compare()
+	})
+	if err != nil {
+		return err
+	}
+	return compare()
 }
 
 // apart returns the layers that only one of two chains has. The largest is first, so that a walk covers all of them.

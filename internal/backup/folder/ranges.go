@@ -19,7 +19,7 @@ const MaxRuns = 2048
 // ReadRuns is Read for the blocks of some runs, which ascend and do not touch. If take is nil, the blocks are only checked.
 //
 // The first call for a volume holds all its stored hashes against the state's sum, which reads a 128th of the volume's size. So a
-// block that a layer has lost does not pass for zeroes or for older data.
+// block that a layer has lost does not pass for zeroes or for older data. Blocks that DifferencesTo has found need no such check.
 func (r *Reader) ReadRuns(ctx context.Context, volume int, runs []block.Run, take func(*block.Batch) error) error {
 	if len(runs) == 0 || len(runs) > MaxRuns {
 		return fmt.Errorf("%d runs of blocks cannot be read at once", len(runs))
@@ -37,16 +37,11 @@ func (r *Reader) ReadRuns(ctx context.Context, volume int, runs []block.Run, tak
 		}
 		return errors.Join(take(b), ctx.Err())
 	}}
-	all := block.Run{First: runs[0].First, Count: runs[len(runs)-1].End() - runs[0].First}
-	return r.withChain(ctx, volume, all, func(layers chain) error {
-		g.batch = block.Batch{}
-		for _, run := range runs {
-			if err := layers.walk(max(g.next, run.First), run.End(), g.add); err != nil {
-				return err
-			}
-		}
-		return g.flush()
-	})
+	read := func(layers chain) error { return g.read(layers, runs) }
+	if isProven, err := r.withProof(volume, runs, read); isProven && !mayBeMerged(err) {
+		return r.unlessRemoved(err)
+	}
+	return r.withChain(ctx, volume, block.Run{First: runs[0].First, Count: runs[len(runs)-1].End() - runs[0].First}, read)
 }
 
 // Extent returns the first part of a run that is all zeroes, or that may hold data. Short holes count as data, because a
@@ -117,7 +112,7 @@ func (r *Reader) checkedChain(ctx context.Context, v *Volume) (layers chain, err
 	}
 	var sum block.Hash
 	var hashes [block.PerBatch]block.Hash
-	err = layers.walk(0, block.Count(v.Size), func(p piece) error {
+	err = layers.walkAhead([]block.Run{{Count: block.Count(v.Size)}}, onlyHashes, func(p piece) error {
 		if p.IsZero {
 			return nil
 		}

@@ -361,7 +361,7 @@ func (s *survey) readPart(p *part, from, to int64, f *finding) error {
 		sum.Toggle(s.stored[:next.Count]...)
 		return err
 	}
-	err := p.own.walk(from, to, func(next piece) error {
+	err := p.own.walkAhead([]block.Run{{First: from, Count: to - from}}, needs(s.withData), func(next piece) error {
 		for number := next.First; len(f.rotten) > 0 && number < next.End(); number++ {
 			delete(f.rotten, number)
 		}

@@ -220,3 +220,31 @@ func (l *lab) survives(states []State, isCatalog bool) {
 		}
 	}
 }
+
+// A rollback reads no hashes beyond those of the differences. Any other block is given out only after a check of all hashes.
+func TestDifferencesAreReadWithoutTheRest(t *testing.T) {
+	l := newLab(t, Keep{Last: 2})
+	l.backUp(1, 0, 1000)
+	l.backUp(2, 10, 5)
+	read := func(run block.Run) error {
+		r, err := NewReader(l.dir, "1")
+		l.must(err)
+		defer r.Close()
+		if err := r.DifferencesTo(t.Context(), 0, "2", func(block.Run) error { return nil }); err != nil {
+			return err
+		}
+		return r.ReadRuns(t.Context(), 0, []block.Run{run}, nil)
+	}
+	in, at := l.placeOf(1, 900)
+	l.flip(hashesPath(in.Hashes), hashOffset(at), 1)
+	l.must(read(block.Run{First: 10, Count: 5}))
+	for _, run := range []block.Run{{First: 9, Count: 2}, {First: 14, Count: 2}, {First: 20, Count: 1}} {
+		if err := read(run); !errors.Is(err, ErrDamaged) {
+			t.Errorf("%v gives %v", run, err)
+		}
+	}
+	l.rot(1, 12)
+	if err := read(block.Run{First: 10, Count: 5}); !errors.Is(err, ErrDamaged) {
+		t.Errorf("a block that has rotted gives %v", err)
+	}
+}

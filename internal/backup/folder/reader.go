@@ -33,6 +33,8 @@ type Listing struct {
 
 	// TakesSeveral says that the place keeps no sender out. IsBusy then means that some program is using it, and may miss a sender.
 	TakesSeveral bool `json:"-"`
+	// IsInDoubt says that a repository takes no state until it has been mended.
+	IsInDoubt bool `json:"-"`
 }
 
 // List reads what a folder holds.
@@ -83,11 +85,12 @@ type Reader struct {
 
 	mu     sync.Mutex
 	chains map[int]chain // withChain has opened and checked these, by volume.
+	proofs map[int]proof // DifferencesTo has left these, by volume.
 }
 
 // NewReader opens the state that word names, as for Choose.
 func NewReader(dir *confined.Dir, word string) (*Reader, error) {
-	r := &Reader{dir: dir, chains: map[int]chain{}}
+	r := &Reader{dir: dir, chains: map[int]chain{}, proofs: map[int]proof{}}
 	err := whileUnsettled(dir, func(c *catalog) (err error) {
 		if r.state, err = Choose(c.States, word); err != nil {
 			return err
@@ -142,6 +145,9 @@ func (r *Reader) Close() error {
 	for _, layers := range r.chains {
 		layers.close()
 	}
+	for _, p := range r.proofs {
+		p.layers.close()
+	}
 	r.heads.close()
 	return nil
 }
@@ -175,7 +181,7 @@ func (r *Reader) Read(ctx context.Context, volume int, take func(*block.Batch) e
 	g := &gatherer{data: make([]byte, block.PerBatch*block.Size), take: func(b *block.Batch) error { return errors.Join(take(b), ctx.Err()) }}
 	err := r.gather(g, v)
 	for before := int64(-1); g.failed == nil && mayBeMerged(err) && g.next > before; err = r.gather(g, v) {
-		before, g.batch = g.next, block.Batch{}
+		before = g.next
 	}
 	if err == nil && g.sum != v.Sum {
 		err = damaged("the blocks are not those that were stored")
@@ -208,10 +214,7 @@ func (r *Reader) gather(g *gatherer, v *Volume) error {
 		return err
 	}
 	defer layers.close()
-	if err := layers.walk(g.next, block.Count(v.Size), g.add); err != nil {
-		return err
-	}
-	return g.flush()
+	return g.read(layers, []block.Run{{Count: block.Count(v.Size)}})
 }
 
 // A gatherer reads pieces, holds them against their hashes, and hands them on in batches.
@@ -229,6 +232,21 @@ type gatherer struct {
 // that away, and FUSE mixes it with its successor.
 func mayBeMerged(err error) bool {
 	return errors.Is(err, syscall.ESTALE) || errors.Is(err, ErrDamaged)
+}
+
+// read hands on those blocks of some runs that it has not handed on yet.
+func (g *gatherer) read(layers chain, runs []block.Run) error {
+	var left []block.Run
+	for _, run := range runs {
+		if first := max(run.First, g.next); first < run.End() {
+			left = append(left, block.Run{First: first, Count: run.End() - first})
+		}
+	}
+	g.batch = block.Batch{}
+	if err := layers.walkAhead(left, dataAndHashes, g.add); err != nil {
+		return err
+	}
+	return g.flush()
 }
 
 func (g *gatherer) add(p piece) error {

@@ -148,19 +148,16 @@ func (v *volumeWriter) storedHashes(runs []block.Run) ([]block.Hash, error) {
 	if err := block.CheckRuns(runs, 0, block.Count(v.Size)); err != nil {
 		return nil, err
 	}
-	all := make([]block.Hash, block.WithData(runs))
+	all, err := v.old.hashesOf(runs)
+	if err != nil {
+		return nil, err
+	}
 	rest := all
 	for _, r := range runs {
 		if r.IsZero {
 			continue
 		}
-		err := v.walkStored(r.First, r.End(), func(found block.Run, hashes []block.Hash) error {
-			copy(rest[found.First-r.First:], hashes)
-			return nil
-		})
-		if err != nil {
-			return nil, err
-		}
+		clear(rest[min(max(v.stored-r.First, 0), r.Count):r.Count]) // A first copy that goes on is adding these blocks to old.
 		for i := range r.Count {
 			if v.rotten[r.First+i] {
 				rest[i] = block.Hash{1} // No data have this hash.

@@ -24,6 +24,7 @@ type cost struct {
 	time, cpu time.Duration
 	memory    int64 // It is the peak, in bytes.
 	written   int64 // These bytes went to disks.
+	waits     int64 // So often has a thread waited, for a disk or for anything else.
 	output    string
 }
 
@@ -41,7 +42,7 @@ func (c *cluster) costOf(words ...string) cost {
 	c.Nodes[1].Run("find", c.dir, "-type", "f", "-exec", "dd", "if={}", "iflag=nocache", "count=0", "status=none", ";")
 	// A process that we start would inherit our own peak of memory, so a small program starts it.
 	var out bytes.Buffer
-	program := exec.Command("/usr/bin/time", append([]string{"-f", "\ncost: %U %S %M %O"}, words...)...)
+	program := exec.Command("/usr/bin/time", append([]string{"-f", "\ncost: %U %S %M %O %w"}, words...)...)
 	program.Env, program.Stdout, program.Stderr = append(os.Environ(), "RESTIC_PASSWORD=bench"), &out, &out
 	began := time.Now()
 	if inside := c.Nodes[1].Inside(func() { err = program.Run() }); err != nil || inside != nil {
@@ -50,7 +51,7 @@ func (c *cluster) costOf(words ...string) cost {
 	taken := cost{time: time.Since(began)}
 	var user, system float64
 	text, figures, _ := strings.Cut(out.String(), "\ncost: ")
-	if _, err := fmt.Sscan(figures, &user, &system, &taken.memory, &taken.written); err != nil {
+	if _, err := fmt.Sscan(figures, &user, &system, &taken.memory, &taken.written, &taken.waits); err != nil {
 		c.t.Fatalf("%v: %v\n%s", words, err, &out)
 	}
 	taken.cpu, taken.memory, taken.written, taken.output = time.Duration((user+system)*float64(time.Second)), taken.memory<<10, taken.written*512, text

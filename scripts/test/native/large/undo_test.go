@@ -2,6 +2,7 @@ package large
 
 import (
 	"context"
+	"flag"
 	"math/rand/v2"
 	"os"
 	"sync"
@@ -12,9 +13,19 @@ import (
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-// This file measures snapshots, rollbacks, and backups in restic. The volume of 100 GiB has 2 GiB of data, and is a hole otherwise.
+// This file measures snapshots, rollbacks, and backups in restic. The volume is a hole, but for its data.
 
-const undoSize, undoData, undoChange = 100 * gib, 2 * gib, 100 * mib
+var (
+	undoGiB       = flag.Int64("undo-gib", 100, "the size of the volume for snapshots, rollbacks and the next backup to restic")
+	undoDataMiB   = flag.Int64("undo-data-mib", 256, "how much data that volume has, and the volume of a first backup to restic")
+	undoChangeMiB = flag.Int64("undo-change-mib", 100, "how much of that volume changes")
+	undoRunKiB    = flag.Int64("undo-run-kib", 4, "the length of each change before a snapshot or a rollback")
+	undoSums      = flag.Bool("undo-checksums", false, "the disks have checksums")
+)
+
+func undoSizes() (size, data, change int64) {
+	return *undoGiB * gib, *undoDataMiB * mib, *undoChangeMiB * mib
+}
 
 // An undoCluster runs its scripts on the second node. ssh leads from there to no other node, but to a folder on any host.
 type undoCluster struct {
@@ -23,7 +34,10 @@ type undoCluster struct {
 }
 
 func newUndoCluster(b *testing.B, size int64) undoCluster {
-	c := newCluster(b, shape{nodes: 2, size: size + 8*mib, dir: *diskDir, volumes: []string{"al-updates no;"}})
+	c := newCluster(b, shape{nodes: 2, size: size + size/512 + 8*mib, dir: *diskDir, volumes: []string{"al-updates no;"}})
+	if *undoSums {
+		c.Each(func(n *native.Node) { n.Run("urbdadm", "create-md", "--force", "--max-peers=2", "--checksums", r0) })
+	}
 	c.start()
 	ssh := `#!/bin/sh
 		case "$*" in *backup-node*) urbdadm backup-node | tee -a ` + c.dir + `/fetched;; *) exit 255;; esac`
@@ -54,6 +68,7 @@ func (c undoCluster) asPrimary(do func()) {
 func (c undoCluster) report(name string, taken cost) {
 	c.b.ReportMetric(taken.time.Seconds(), "s-"+name)
 	c.b.ReportMetric(taken.cpu.Seconds(), "cpu-s-"+name)
+	c.b.ReportMetric(float64(taken.waits), "waits-"+name)
 }
 
 // longestWait is that of an application on the second node, which writes one of some blocks each 10 ms during do.
@@ -92,22 +107,23 @@ func (c undoCluster) traffic() (fetched, written float64) {
 // BenchmarkBackupUndo is a snapshot into a far folder after 100 MiB have changed in blocks all over the volume, and a rollback of
 // as much. Meanwhile an application overwrites blocks that the snapshot needs.
 func BenchmarkBackupUndo(b *testing.B) {
-	c := newUndoCluster(b, undoSize)
+	undoSize, undoData, undoChange := undoSizes()
+	c, run := newUndoCluster(b, undoSize), *undoRunKiB<<10
 	c.writeNoise(mib, spread(undoSize, undoData/mib, mib))
 	c.asPrimary(func() { c.run("urbdadm snapshot r0 first --to vault:$2") })
-	changed := spread(undoSize, undoChange/block, block)
-	c.writeNoise(block, changed)
+	changed := spread(undoSize, undoChange/run, run)
+	c.writeNoise(int(run), changed)
 	c.asPrimary(func() {
-		b.ReportMetric(c.longestWait(changed, func() { c.run("sleep 5") }).Seconds(), "s-wait-without")
+		b.ReportMetric(c.longestWait(changed, func() { c.run("sleep 2") }).Seconds(), "s-wait-without")
 		b.ReportMetric(c.longestWait(changed, func() { c.report("snapshot", c.run("urbdadm snapshot r0 second")) }).Seconds(), "s-wait")
 	})
-	c.writeNoise(block, changed)
+	c.writeNoise(int(run), changed)
 	c.asPrimary(func() {
 		fetchedBefore, writtenBefore := c.traffic()
 		c.report("rollback", c.run("urbdadm rollback r0 second --yes"))
 		fetched, written := c.traffic()
-		b.ReportMetric((fetched-fetchedBefore)/undoChange, "fetched/differing")
-		b.ReportMetric((written-writtenBefore)/undoChange, "written/differing")
+		b.ReportMetric((fetched-fetchedBefore)/float64(undoChange), "fetched/differing")
+		b.ReportMetric((written-writtenBefore)/float64(undoChange), "written/differing")
 	})
 }
 
@@ -121,6 +137,7 @@ func (c undoCluster) compare(ours, alone cost) {
 
 // BenchmarkBackupResticFirst is the first backup of a full volume. Both repositories have one key, which costs each run the same.
 func BenchmarkBackupResticFirst(b *testing.B) {
+	_, undoData, _ := undoSizes()
 	c := newUndoCluster(b, undoData)
 	c.writeNoise(mib, spread(undoData, undoData/mib, mib))
 	c.run("restic -r $2 --no-cache init; cp -a $2 $2.alone")
@@ -131,6 +148,7 @@ func BenchmarkBackupResticFirst(b *testing.B) {
 // same repository, which has most of its blobs, so that this takes the time of one pass over 100 GiB and not of two.
 func BenchmarkBackupResticNext(b *testing.B) {
 	const run = 16 * mib // The data lie together, as the files of a file system do.
+	undoSize, undoData, undoChange := undoSizes()
 	c := newUndoCluster(b, undoSize)
 	var offsets []int64
 	for _, first := range spread(undoSize, undoData/run, run) {

@@ -1,0 +1,86 @@
+package folder
+
+import (
+	"github.com/urbd/urbd/internal/backup/block"
+	"github.com/urbd/urbd/internal/backup/qcow2"
+)
+
+// This file has the disk fetch many scattered pieces at once. The kernel reads ahead only where reads follow each other, so each
+// piece would cost a wait of its own.
+
+// needs says what is going to be read of each piece.
+type needs bool
+
+const (
+	onlyHashes    needs = false
+	dataAndHashes needs = true
+)
+
+// mostAhead is the number of pieces that are asked for before the first of them is read.
+const mostAhead = 512
+
+// walkAhead is walk for the blocks of some runs, which ascend. Runs of zeroes are left out.
+func (c chain) walkAhead(runs []block.Run, what needs, do func(piece) error) error {
+	var asked []piece
+	blocks := int64(0)
+	flush := func() error {
+		askFor(asked, what)
+		for _, p := range asked {
+			if err := do(p); err != nil {
+				return err
+			}
+		}
+		asked, blocks = asked[:0], 0
+		return nil
+	}
+	note := func(p piece) error {
+		if asked, blocks = append(asked, p), blocks+p.Count; len(asked) < mostAhead && blocks < 8*mostAhead {
+			return nil
+		}
+		return flush()
+	}
+	for _, run := range runs {
+		if run.IsZero {
+			continue
+		}
+		if err := c.walk(run.First, run.End(), note); err != nil {
+			return err
+		}
+	}
+	return flush()
+}
+
+// askFor leaves the long pieces to the kernel, which reads further ahead there than we would.
+func askFor(pieces []piece, what needs) {
+	const page = 4096
+	var lastLayer *layerFiles
+	var lastPage int64
+	for _, p := range pieces {
+		if p.IsZero || p.Count > qcow2.ClusterBlocks {
+			continue
+		}
+		if at := hashOffset(p.at); p.layer != lastLayer || at/page != lastPage {
+			p.layer.hashes.Prefetch(at, p.Count*block.HashSize)
+			lastLayer, lastPage = p.layer, at/page
+		}
+		if what == dataAndHashes {
+			p.layer.data.Prefetch(p.at, p.Count*block.Size)
+		}
+	}
+}
+
+// hashesOf returns the stored hashes of the blocks of some runs, which ascend. Runs of zeroes are left out.
+func (c chain) hashesOf(runs []block.Run) ([]block.Hash, error) {
+	all := make([]block.Hash, block.WithData(runs))
+	left, rest := runs, all
+	err := c.walkAhead(runs, onlyHashes, func(p piece) error {
+		for ; left[0].End() <= p.First; left = left[1:] {
+			rest = rest[block.WithData(left[:1]):]
+		}
+		if p.IsZero {
+			return nil
+		}
+		return p.layer.readHashes(rest[p.First-left[0].First:][:p.Count], p.at)
+	})
+	return all, err
+}
