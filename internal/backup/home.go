@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/urbd/urbd/internal/backup/farcopy"
+	"github.com/urbd/urbd/internal/backup/folder"
 	"github.com/urbd/urbd/internal/remote"
 )
 
@@ -39,4 +40,17 @@ func AtHome(h *farcopy.Home, isRepeated bool) (Place, error) {
 	p.Keys = h.Keys
 	p.isHere = !isRepeated && filepath.IsAbs(p.Path) && remote.IsThisMachine(p.Host)
 	return p, err
+}
+
+// noteDamage lets health know of damaged snapshots, at which no unit looks unless a backup is repeated.
+func noteDamage(l folder.Listing) {
+	var damaged []string
+	for _, s := range l.States {
+		if s.Damage != "" {
+			damaged = append(damaged, s.Snapshots()...)
+		}
+	}
+	if l.ID != "" {
+		_ = farcopy.NoteDamage(l.ID, damaged) // The listing itself shows the damage in any case.
+	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/urbd/urbd/internal/backup/farcopy"
 	"github.com/urbd/urbd/internal/backup/restic"
 	"github.com/urbd/urbd/internal/pattern"
+	"github.com/urbd/urbd/internal/remote"
 	"github.com/urbd/urbd/internal/textfile"
 )
 
@@ -24,7 +25,9 @@ var (
 	// A user's name may have an @, a password may have a slash, and rclone takes its keys in the name of a remote.
 	resticPassword = pattern.Lazy(`://[^/]*:[^/]*@|://[^/:\[]*:[0-9]*[^0-9/].*@|^rclone:.*,[a-z0-9_]*(pass|password|password2|secret|key|token|sas_url)=`)
 	envLine        = pattern.Lazy(`^(?:export\s+)?([A-Za-z_][A-Za-z0-9_]*)=(.*)$`)
-	ownVariable    = pattern.Lazy(`^RESTIC_(REPOSITORY|PASSWORD)`)
+	// envValue matches what a shell would take as it stands: a word, or a text in quotes. A comment may follow.
+	envValue    = pattern.Lazy(`^(?:'([^']*)'|"([^"$\\\x60]*)"|([^\s'"$\\\x60;&|<>()~][^\s'"$\\\x60;&|<>()]*))?(?:\s+#.*)?$`)
+	ownVariable = pattern.Lazy(`^RESTIC_(REPOSITORY|PASSWORD)`)
 )
 
 // parseRestic takes what restic's --repo does. A folder gets its whole path.
@@ -91,7 +94,7 @@ func readSecret(path string) (string, error) {
 	return string(text), err
 }
 
-// readEnv reads lines of NAME=VALUE. Quotes around a value are taken off, and nothing is expanded.
+// readEnv reads lines of NAME=VALUE. It refuses a line that would mean something else to a shell.
 func readEnv(path string) (env []string, _ error) {
 	text, err := readSecret(path)
 	if err != nil {
@@ -109,10 +112,10 @@ func readEnv(path string) (env []string, _ error) {
 		if ownVariable().MatchString(name) {
 			return nil, fmt.Errorf("line %d of %s sets %s, which the place and --password-file do. Remove that line", i+1, path, name)
 		}
-		if last := len(value) - 1; last > 0 && value[0] == value[last] && (value[0] == '"' || value[0] == '\'') {
-			value = value[1:last]
+		if parts = envValue().FindStringSubmatch(value); parts == nil {
+			return nil, fmt.Errorf("a shell would change the value in line %d of %s. Write the value out in single quotes, with nothing behind them", i+1, path)
 		}
-		env = append(env, name+"="+value)
+		env = append(env, name+"="+strings.Join(parts[1:], ""))
 	}
 	return env, nil
 }
@@ -123,5 +126,11 @@ func (p Place) repository(alive func()) (*restic.Repository, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &restic.Repository{Location: p.Restic, Password: p.Keys.Password, Env: p.Keys.Env, Alive: alive}, nil
+	location := p.Restic
+	if host := p.Keys.Host; host != "" && !remote.IsThisMachine(host) {
+		if _, err := os.Stat(filepath.Join(location, "config")); err != nil { // It may be shared, or have been brought here.
+			location = "sftp:" + host + ":" + location
+		}
+	}
+	return &restic.Repository{Location: location, Password: p.Keys.Password, Env: p.Keys.Env, Alive: alive}, nil
 }

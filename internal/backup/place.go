@@ -99,8 +99,8 @@ type Reader interface {
 	stateReader
 
 	// Differences calls found for runs that cover all blocks in which a volume differs from present. Unless base is empty, present
-	// is known to have the data of the state with that name, which spares most reads. The error is errors.ErrUnsupported if the
-	// place cannot compare.
+	// is known to have the data of the state with that name, which spares most reads. present may be nil then, and the runs may be
+	// longer. The error is errors.ErrUnsupported if the place cannot compare.
 	Differences(ctx context.Context, volume int, present io.ReaderAt, base string, found func(block.Run), progress folder.Progress) error
 }
 
@@ -177,6 +177,11 @@ func (p Place) Do(ctx context.Context, o folder.Order, progress folder.Progress,
 	if progress == nil {
 		progress = func(_, _ int64) {}
 	}
+	defer func() {
+		if err == nil {
+			noteDamage(out.Listing)
+		}
+	}()
 	if p.Restic != "" {
 		repository, err := p.repository(nil)
 		if err != nil {

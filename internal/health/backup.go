@@ -22,6 +22,7 @@ type Backup struct {
 func (j *judge) backup() {
 	b := j.Backup
 	if b == nil {
+		j.snapshots()
 		return
 	}
 	j.report.Backup = &Backup{Folder: b.Folder, Sender: b.Status.Sender, Error: b.Status.Error}
@@ -44,6 +45,17 @@ func (j *judge) backup() {
 		j.add(f)
 	}
 	j.ageOfBackup(b)
+}
+
+// snapshots is for a resource without a repeated backup. Otherwise the unit tells of damage.
+func (j *judge) snapshots() {
+	if len(j.DamagedSnapshots) == 0 {
+		return
+	}
+	f := Finding{Kind: BackupFails, Level: Warning, Doing: doingNothing, Risk: "A rollback to them may fail.",
+		Reason: fmt.Sprintf("These snapshots were damaged when this node last looked: %s.", strings.Join(j.DamagedSnapshots, ", "))}
+	f.Advise("Mend the place, or delete them. This command looks again, and says what is damaged.", j.adm("backup", j.r.Name, "--list"))
+	j.add(f)
 }
 
 // isBackupStranded reports whether this node has good disks and quorum, and the place refuses it for a state that is ahead.

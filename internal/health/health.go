@@ -108,6 +108,8 @@ type Context struct {
 	Service *Service
 	// Backup is nil if this node repeats none of the resource.
 	Backup *farcopy.Backup
+	// DamagedSnapshots are those that this node has last seen damaged.
+	DamagedSnapshots []string
 	// Rescued is what the resyncs after crashes have saved on this node, the newest first.
 	Rescued []rescued.Summary
 }

@@ -78,6 +78,7 @@ type inspection struct {
 	HasService  bool
 	ServiceMode servicefile.Mode // It is empty without a service that can be read.
 	HasBackup   bool             // It repeats a backup of the resource.
+	HasHome     bool             `json:",omitzero"` // It knows a place for the snapshots of the resource.
 	Sector      uint32           // The largest sector of the disks that are attached.
 	Room        uint64           // The bytes that the disk of the only volume has for it. It is 0 if no disk is attached.
 	Unmaps      bool             `json:",omitzero"` // That disk is known to zero new room without writing each block.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/urbd/urbd/internal/backup/farcopy"
 	"github.com/urbd/urbd/internal/folders"
@@ -98,6 +99,9 @@ func (l *leftovers) showPlan(w io.Writer, wipe bool) {
 	}
 	for _, place := range l.Backups {
 		fmt.Fprintf(w, "  Keep the backups in %s.\n", place)
+		if strings.HasPrefix(place, farcopy.ResticPrefix) {
+			fmt.Fprintln(w, "  Erase the password and the keys that this node has for them. WITHOUT A COPY OF THE PASSWORD THEY ARE LOST.")
+		}
 	}
 }
 

@@ -1,10 +1,13 @@
 package farcopy
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/urbd/urbd/internal/folders"
 	"github.com/urbd/urbd/internal/kept"
@@ -21,6 +24,9 @@ type Home struct {
 	Place string `json:"place"`        // As on the command line. A folder has its host, so that every node finds it.
 	ID    string `json:"id,omitempty"` // That of the folder, so that every node misses one that has vanished.
 	Keys  *Keys  `json:"keys,omitempty"`
+
+	Earlier map[string]*Keys `json:"earlier,omitempty"` // The keys of the repositories that were the home before, by their places.
+	Damaged []string         `json:"damaged,omitempty"` // These snapshots were damaged when this node last listed the place.
 }
 
 // ResticPrefix begins a place that is a repository of restic.
@@ -30,18 +36,43 @@ const ResticPrefix = "restic:"
 type Keys struct {
 	Password string   `json:"password"`
 	Env      []string `json:"env,omitempty"` // The keys of the store, as NAME=VALUE.
+	// Host is the node on which a repository without a scheme lies. A node that does not have the repository reaches it through SFTP.
+	Host string `json:"host,omitempty"`
 }
 
-// KeysOf returns the keys with which a resource of this node uses a place, or nil.
-func KeysOf(place string) *Keys {
+// homes returns those of this node that can be read, by the paths of their files.
+func homes() map[string]*Home {
+	all := map[string]*Home{}
 	files, _ := os.ReadDir(HomeDir) // Only root can, and a node without homes has no such folder.
 	for _, f := range files {
-		var h Home
-		if _, fits := kept.Place.Parse(f.Name()); fits && homeFile.Read(filepath.Join(HomeDir, f.Name()), &h) == nil && h.Place == place {
-			return h.Keys
+		path, h := filepath.Join(HomeDir, f.Name()), &Home{}
+		if _, fits := kept.Place.Parse(f.Name()); fits && homeFile.Read(path, h) == nil {
+			all[path] = h
 		}
 	}
-	return nil
+	return all
+}
+
+// KeysOf returns the keys with which a resource of this node uses a place or has used it, or nil.
+func KeysOf(place string) (earlier *Keys) {
+	for _, h := range homes() {
+		if h.Place == place {
+			return h.Keys
+		}
+		earlier = cmp.Or(earlier, h.Earlier[place])
+	}
+	return earlier
+}
+
+// NoteDamage has this node remember which snapshots are damaged in the place with an ID, if that is a home.
+func NoteDamage(id string, snapshots []string) (err error) {
+	for path, h := range homes() {
+		if h.ID == id && !slices.Equal(h.Damaged, snapshots) {
+			h.Damaged = snapshots
+			err = errors.Join(err, h.write(path))
+		}
+	}
+	return err
 }
 
 // HomeOf returns the place of a resource's repeated backup, or else the one that was named for its snapshots, or nil.
@@ -69,9 +100,23 @@ func ReadHome(resource string) (*Home, error) {
 	return h, nil
 }
 
-// WriteHome has this node remember a place for a resource.
+// WriteHome has this node remember a place for a resource. The node forgets no keys, because they may be the last copy.
 func WriteHome(resource string, h *Home) error {
-	path := kept.Place.In(HomeDir, resource)
+	next := &Home{Place: h.Place, ID: h.ID, Keys: h.Keys, Earlier: map[string]*Keys{}}
+	maps.Copy(next.Earlier, h.Earlier)
+	if old, _ := ReadHome(resource); old != nil { // A damaged file is replaced.
+		if maps.Copy(next.Earlier, old.Earlier); old.Keys != nil {
+			next.Earlier[old.Place] = old.Keys
+		}
+		if old.ID == h.ID {
+			next.Damaged = old.Damaged
+		}
+	}
+	delete(next.Earlier, h.Place)
+	return next.write(kept.Place.In(HomeDir, resource))
+}
+
+func (h *Home) write(path string) error {
 	text, err := homeFile.Encode(h)
 	if err != nil || homeFile.Has(path, text) {
 		return err

@@ -90,8 +90,8 @@ func (w *watch) see(l *folder.Listing, began time.Time, now moment) (s sight) {
 			s.damaged++
 		}
 	}
-	if l.TakesSeveral && s.damaged > 0 {
-		s.fault = errors.New("the repository is in doubt, because a check has failed. Run 'urbdadm backup --repair'")
+	if l.IsInDoubt {
+		s.fault = errors.New("the repository is in doubt, because a check has failed. Run 'urbdadm backup RESOURCE --repair'")
 	} else if newest.Damage != "" {
 		s.isOwed, s.fault = true, fmt.Errorf("its newest state cannot be restored: %s. Wait for the next backup, which heals that", newest.Damage)
 	}

@@ -82,11 +82,15 @@ type state struct {
 	folder.State
 	key        string
 	data, note snapshot
+
+	isRewritten bool // The data are no longer as they were noted, as after "restic repair snapshots". That puts no other state in doubt.
 }
 
 // A catalog is what the snapshots of a repository say together.
 type catalog struct {
 	settings
+	settingsTurn int64 // That of their note.
+
 	snapshots []snapshot
 	notes     []note  // They are sorted by their turns.
 	states    []state // The oldest is first.
@@ -159,16 +163,24 @@ func decodeNote(s snapshot, text string) (n note, _ error) {
 
 func (c *catalog) apply(n note) {
 	if n.Settings != nil {
-		c.settings = *n.Settings
+		c.settings, c.settingsTurn = *n.Settings, n.Turn
 	}
 	if c.damage = cmp.Or(n.Damage, c.damage); n.IsMended {
 		c.damage = ""
 		for i := range c.states {
-			c.states[i].Damage = ""
+			if !c.states[i].isRewritten {
+				c.states[i].Damage = ""
+			}
 		}
 	}
-	if data := c.dataOf(n.Data); n.State != nil && data != nil && data.Tree == n.Tree && c.state(n.Data) == nil {
-		c.states = append(c.states, state{*n.State, n.Data, *data, n.of})
+	if data := c.dataOf(n.Data); n.State != nil && data != nil && c.state(n.Data) == nil {
+		s := state{State: *n.State, key: n.Data, data: *data, note: n.of}
+		if i := slices.IndexFunc(c.snapshots, func(d snapshot) bool { return d.Tree == n.Tree && d.tag(dataTag) == n.Data }); i >= 0 {
+			s.data = c.snapshots[i]
+		} else {
+			s.isRewritten, s.Whole, s.Damage = true, time.Time{}, "restic has rewritten its data, as it does when a part is lost"
+		}
+		c.states = append(c.states, s)
 	}
 	if s := c.state(n.Data); s != nil {
 		s.Holds = slices.DeleteFunc(slices.Clone(s.Holds), func(h string) bool { return h == n.Hold || slices.Contains(n.Release, h) })
@@ -184,6 +196,21 @@ func (c *catalog) dataOf(key string) *snapshot {
 		return &c.snapshots[i]
 	}
 	return nil
+}
+
+// snapshotsOf returns the IDs of the data with some keys, and of the notes about them.
+func (c *catalog) snapshotsOf(keys []string) (ids []string) {
+	for _, key := range keys {
+		if data := c.dataOf(key); data != nil {
+			ids = append(ids, data.ID)
+		}
+	}
+	for _, n := range c.notes {
+		if slices.Contains(keys, n.Data) {
+			ids = append(ids, n.of.ID)
+		}
+	}
+	return ids
 }
 
 // state returns the state whose data have a key, or nil.
@@ -211,7 +238,7 @@ func (c *catalog) choose(word string) (*state, error) {
 }
 
 func (c *catalog) listing() folder.Listing {
-	l := folder.Listing{ID: c.ID, Keep: c.Keep, ReadsBack: true, ReadBack: c.Checked, TakesSeveral: true}
+	l := folder.Listing{ID: c.ID, Keep: c.Keep, ReadsBack: true, ReadBack: c.Checked, TakesSeveral: true, IsInDoubt: c.damage != ""}
 	for _, s := range c.states {
 		if c.damage != "" {
 			s.Whole = time.Time{}
@@ -246,7 +273,7 @@ func (r *Repository) addNote(ctx context.Context, c *catalog, n note, file func(
 		return err
 	}
 	args := backupArgs(append(tags, noteTag+base64.RawURLEncoding.EncodeToString(text))...)
-	if err := r.do(ctx, &run{args: append(args, "--force", "--stdin", "--stdin-filename", noteFile), in: content}); err != nil {
+	if err := r.do(ctx, &run{args: append(args, "--force", "--stdin", "--stdin-filename", noteFile), in: content, lockPatience: backupPatience}); err != nil {
 		return err
 	}
 	c.notes = append(c.notes, n)

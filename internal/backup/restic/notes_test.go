@@ -93,8 +93,20 @@ func TestDataAreAStateOnlyAsTheyWereNoted(t *testing.T) {
 	s.state(2)
 	s.data("incomplete")
 	s.all[0].Tree = "rewritten"
-	if c, err := catalogOf(s.all); err != nil || !slices.Equal(numbersOf(c), []int64{2}) || len(c.unneeded()) > 0 {
-		t.Errorf("%+v, %v", c, err)
+	s.note("mended", note{IsMended: true})
+	c, err := catalogOf(s.all)
+	if err != nil || !slices.Equal(numbersOf(c), []int64{1, 2}) || !slices.Equal(c.unneeded(), []string{"mended"}) {
+		t.Fatalf("%+v, %v", c, err)
+	}
+	if l := c.listing(); l.IsInDoubt || l.States[0].Damage == "" || !l.States[0].Whole.IsZero() || l.States[1].Whole.IsZero() {
+		t.Errorf("only the state with rewritten data is damaged, and it gives %+v", l)
+	}
+	if c.Keep = (folder.Keep{Last: 1}); !slices.Contains(c.unneeded(), "data-0") {
+		t.Errorf("the rule forgets only %q", c.unneeded())
+	}
+	original := snapshot{ID: "original", Tree: "tree-0", Tags: s.all[0].Tags}
+	if c, err := catalogOf(append(slices.Clone(s.all), original)); err != nil || c.states[0].Damage != "" || c.states[0].data.ID != original.ID {
+		t.Errorf("beside the original data it gives %+v, %v", c, err)
 	}
 	s.all[1].Tags[1] = s.all[1].Tags[1][:100]
 	if _, err := catalogOf(s.all); !errors.Is(err, folder.ErrDamaged) {
@@ -137,5 +149,22 @@ func TestOneNameForTwoStates(t *testing.T) {
 		if got, err := c.choose(word); err != nil || got.Time.Nanosecond() != want {
 			t.Errorf("%q stands for %+v (%v), want that of nanosecond %d", word, got, err, want)
 		}
+	}
+}
+
+func TestWhenAPruningMayHaveRun(t *testing.T) {
+	c := &catalog{}
+	c.apply(note{Turn: 1, Settings: &settings{}})
+	now := momentOf(c)
+	if c.apply(note{Turn: 2, Hold: "pin"}); c.mayBePrunedSince(now) {
+		t.Error("a hold counts as a pruning")
+	}
+	for _, then := range []time.Time{now.time.Add(-lockLifetime), now.time.Round(0).Add(-lockLifetime), now.time.Round(0).Add(lockLifetime)} {
+		if !c.mayBePrunedSince(moment{then, now.turn}) {
+			t.Errorf("a lock of %v counts as fresh", then)
+		}
+	}
+	if c.apply(note{Turn: 3, Settings: &settings{}}); !c.mayBePrunedSince(now) {
+		t.Error("new settings are missed")
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/url"
 	"os"
 	"os/exec"
 	"os/user"
@@ -61,7 +62,8 @@ var (
 // newer releases for a quarter of an hour. A listing comes first in every command, and has less patience.
 const firstPatience, patience = 45 * time.Second, 150 * time.Second
 
-const lockPatience = 30 * time.Second
+// backupPatience is for the few seconds in which another sender forgets. All that a backup has read would be read again.
+const backupPatience = 30 * time.Second
 
 // A run is one start of restic.
 type run struct {
@@ -71,6 +73,8 @@ type run struct {
 	dir      *os.File  // If it is not nil, it is the working folder, which need not be mounted anywhere.
 	patience time.Duration
 	isServer bool // It waits for requests, however long, and takes no signal from the terminal.
+
+	lockPatience time.Duration // For so long is it tried again while a lock is in the way.
 
 	said lastLines
 }
@@ -126,22 +130,47 @@ func (r *Repository) environment() (env []string) {
 		}
 	}
 	// Newer releases list only the snapshots of RESTIC_HOST, which a file of keys may have for the backups of other programs.
-	return slices.Concat(env, r.Env, []string{"RESTIC_REPOSITORY=" + r.Location, "RESTIC_PASSWORD=" + r.Password, "RESTIC_HOST="})
+	return slices.Concat(env, r.Env, []string{"RESTIC_REPOSITORY=" + r.withLogin(), "RESTIC_PASSWORD=" + r.Password, "RESTIC_HOST="})
 }
 
-// do runs restic to its end. If a lock is in the way, it has restic remove those that are stale, and tries once more. A backup
-// also waits for the few seconds in which another sender forgets, because all that it has read would be read again.
-func (r *Repository) do(ctx context.Context, c *run) error {
-	err := r.doOnce(ctx, c)
-	if errors.Is(err, errLocked) && r.doOnce(ctx, &run{args: []string{"unlock"}}) == nil {
-		err = r.doOnce(ctx, c)
+// withLogin returns the location, with the login of a REST server from Env. restic 0.14 takes that only in the URL.
+func (r *Repository) withLogin() string {
+	address, isREST := strings.CutPrefix(r.Location, "rest:")
+	u, err := url.Parse(address)
+	if !isREST || err != nil {
+		return r.Location
 	}
-	for began := time.Now(); errors.Is(err, errLocked) && c.args[0] == "backup" && time.Since(began) < lockPatience; {
-		if err = pause.For(ctx, time.Second); err == nil {
-			err = r.doOnce(ctx, c)
+	user, password := u.User.Username(), ""
+	for _, setting := range r.Env {
+		switch name, value, _ := strings.Cut(setting, "="); name {
+		case "RESTIC_REST_USERNAME":
+			user = cmp.Or(u.User.Username(), value)
+		case "RESTIC_REST_PASSWORD":
+			password = value
 		}
 	}
-	return err
+	if password == "" {
+		return r.Location
+	}
+	u.User = url.UserPassword(user, password)
+	return "rest:" + u.String()
+}
+
+// do runs restic to its end. If a lock is in the way, it has restic remove those that are stale, and tries once more.
+func (r *Repository) do(ctx context.Context, c *run) error {
+	for began := time.Now(); ; {
+		err := r.doOnce(ctx, c)
+		if errors.Is(err, errLocked) && r.doOnce(ctx, &run{args: []string{"unlock"}}) == nil {
+			err = r.doOnce(ctx, c)
+		}
+		waited := time.Since(began)
+		if !errors.Is(err, errLocked) || waited >= c.lockPatience {
+			return err
+		}
+		if err := pause.For(ctx, min(time.Second+waited/8, 30*time.Second)); err != nil {
+			return err
+		}
+	}
 }
 
 func (r *Repository) output(ctx context.Context, args ...string) ([]byte, error) {

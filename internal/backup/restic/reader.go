@@ -56,6 +56,9 @@ func (r *Repository) NewReader(ctx context.Context, word string) (*Reader, error
 	if err != nil {
 		return nil, err
 	}
+	if s.isRewritten {
+		return nil, fmt.Errorf("%w: %s: %s", folder.ErrDamaged, s.Name(), s.Damage)
+	}
 	return &Reader{repository: r, state: s, table: t, isWhole: map[pieceID]bool{}}, nil
 }
 
@@ -281,24 +284,30 @@ func (r *Reader) Differences(ctx context.Context, volume int, present io.ReaderA
 		}
 		known = t.volume(volume)
 	}
-	buffer := view.Buffer(int(p.PieceSize))
-	// read reads a piece of present. One that cannot be read is reported as a whole, and needs no further look.
-	read := func(index int64) (_ []byte, isRead bool) {
+	buffer := view.Buffer(mib)
+	// read hands a piece of present on in parts. One that cannot be read is reported as a whole, and needs no further look.
+	read := func(index int64, take func(at int64, part []byte)) (isRead bool) {
 		offset, length := p.place(index)
 		progress(offset, p.Size)
-		if n, _ := present.ReadAt(buffer[:length], offset); int64(n) < length { // The write may mend that, or says what is wrong.
-			found(block.Run{First: offset / block.Size, Count: block.Count(length)})
-			return nil, false
+		for at := int64(0); at < length; at += mib {
+			part := buffer[:min(mib, length-at)]
+			if n, _ := present.ReadAt(part, offset+at); n < len(part) { // The write may mend that, or says what is wrong.
+				found(block.Run{First: offset / block.Size, Count: block.Count(length)})
+				return false
+			}
+			take(at, part)
 		}
-		return buffer[:length], true
+		return true
 	}
 	// report compares the blocks of a piece. With nil the state has zeroes there.
-	report := func(index int64, has, wants []byte) {
-		for i := range block.Count(int64(len(has))) {
-			if ours := blockOf(has, i); wants == nil && !isZero(ours) || wants != nil && !bytes.Equal(ours, blockOf(wants, i)) {
-				found(block.Run{First: index*p.PieceSize/block.Size + i, Count: 1})
+	report := func(index int64, wants []byte) {
+		read(index, func(at int64, has []byte) {
+			for i := range block.Count(int64(len(has))) {
+				if ours := blockOf(has, i); wants == nil && !isZero(ours) || wants != nil && !bytes.Equal(ours, blockOf(wants[at:], i)) {
+					found(block.Run{First: (index*p.PieceSize+at)/block.Size + i, Count: 1})
+				}
 			}
-		}
+		})
 	}
 	var differing []int64
 	for index := range p.count() {
@@ -308,20 +317,22 @@ func (r *Reader) Differences(ctx context.Context, volume int, present io.ReaderA
 		e := p.entries[index]
 		switch {
 		case p.isSameIn(known, index):
+		case present == nil:
+			offset, length := p.place(index)
+			found(block.Run{First: offset / block.Size, Count: block.Count(length)})
 		case known != nil && known.PieceSize == p.PieceSize && !e.isZero():
 			differing = append(differing, index)
+		case e.isZero():
+			report(index, nil)
 		default:
-			if has, isRead := read(index); isRead && e.isZero() {
-				report(index, has, nil)
-			} else if isRead && sha256.Sum256(has) != e.digest {
+			sum := sha256.New()
+			if read(index, func(_ int64, part []byte) { sum.Write(part) }) && !bytes.Equal(sum.Sum(nil), e.digest[:]) {
 				differing = append(differing, index)
 			}
 		}
 	}
 	return r.each(ctx, p, differing, func(index int64, data []byte) error {
-		if has, isRead := read(index); isRead {
-			report(index, has, data)
-		}
+		report(index, data)
 		return nil
 	})
 }

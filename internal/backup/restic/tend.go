@@ -53,7 +53,9 @@ func (r *Repository) Do(ctx context.Context, o folder.Order) (out folder.Outcome
 			err = r.addNote(ctx, c, note{Data: s.key, Release: ending}, nil)
 		}
 	case folder.Suspect:
-		err = r.addNote(ctx, c, note{Data: s.key, Damage: "a check has failed"}, nil)
+		if !s.isRewritten {
+			err = r.addNote(ctx, c, note{Data: s.key, Damage: "a check has failed"}, nil)
+		}
 	case folder.Tend:
 		if err = r.setRule(ctx, c, o.Care.Keep); err == nil {
 			err = r.tend(ctx, c, o.Care.Frees)
@@ -110,7 +112,7 @@ func (r *Repository) isLocked(ctx context.Context) (bool, error) {
 // Nothing is removed from a repository that is in doubt.
 func (r *Repository) tend(ctx context.Context, c *catalog, frees bool) error {
 	if c.damage != "" {
-		return fmt.Errorf("nothing is removed while the repository is in doubt: %s. Run 'urbdadm backup --repair'", c.damage)
+		return fmt.Errorf("nothing is removed while the repository is in doubt: %s. Run 'urbdadm backup RESOURCE --repair'", c.damage)
 	}
 	isDue := !frees && time.Since(c.Tended).Abs() >= tendPeriod
 	if isDue {
@@ -121,10 +123,22 @@ func (r *Repository) tend(ctx context.Context, c *catalog, frees bool) error {
 	if err := r.forget(ctx, c); err != nil || !isDue && !frees {
 		return err
 	}
+	// Other senders learn from new settings that a pruning may have run beside them. readBack has stored such. A store that is
+	// too full for them has to be pruned all the same.
+	if frees {
+		if err := r.addNote(ctx, c, note{Settings: new(c.settings)}, nil); errors.Is(err, errLocked) {
+			return err
+		}
+	}
 	// A repacking needs room, and restic removes no pack before it has ended. A full store can still lose the packs that nothing uses.
 	_, err := r.output(ctx, "prune", "--quiet")
 	if err != nil && !errors.Is(err, errLocked) {
 		_, err = r.output(ctx, "prune", "--quiet", "--max-repack-size", "0")
+	}
+	if err != nil && !errors.Is(err, errLocked) { // restic also gives up at data that are missing.
+		if damage := r.check(ctx, c); errors.Is(damage, folder.ErrDamaged) {
+			return damage
+		}
 	}
 	return err
 }
@@ -144,9 +158,9 @@ func (r *Repository) readBack(ctx context.Context, c *catalog) error {
 }
 
 // check notes damage only if restic finds errors twice, because it also counts a download that has failed as one.
-func (r *Repository) check(ctx context.Context, c *catalog, extent string) (err error) {
+func (r *Repository) check(ctx context.Context, c *catalog, extent ...string) (err error) {
 	for range 2 {
-		if _, err = r.output(ctx, "check", "--quiet", "--with-cache", extent); !errors.Is(err, errFaulty) {
+		if _, err = r.output(ctx, append([]string{"check", "--quiet", "--with-cache"}, extent...)...); !errors.Is(err, errFaulty) {
 			return err
 		}
 	}
@@ -157,7 +171,7 @@ func (r *Repository) check(ctx context.Context, c *catalog, extent string) (err 
 	if failed := r.addNote(ctx, c, damage, nil); failed != nil {
 		return fmt.Errorf("%w, which could not be noted: %w", err, failed)
 	}
-	return fmt.Errorf("%w: %w. Mend it as restic's manual says under Troubleshooting, and run 'urbdadm backup --repair'", folder.ErrDamaged, err)
+	return fmt.Errorf("%w: %w. Mend it as restic's manual says under Troubleshooting, and run 'urbdadm backup RESOURCE --repair'", folder.ErrDamaged, err)
 }
 
 // mend ends the doubt if the whole repository can be read.
@@ -167,6 +181,9 @@ func (r *Repository) mend(ctx context.Context, c *catalog) error {
 	}
 	// "restic repair snapshots" cuts the lost blobs out of a file, and keeps the tags. A check then finds nothing wrong with a table.
 	for _, s := range c.states {
+		if s.isRewritten {
+			continue
+		}
 		if _, err := r.readTable(ctx, &s); errors.Is(err, folder.ErrDamaged) {
 			return fmt.Errorf("%w. Give this one up with 'restic forget %.8s %.8s', and repeat the command", err, s.note.ID, s.data.ID)
 		} else if err != nil {
@@ -223,7 +240,7 @@ func (c *catalog) unneeded() (ids []string) {
 	for _, s := range c.snapshots {
 		key := s.tag(dataTag)
 		if _, isState := isKept[key]; !isState && key != "" {
-			isKept[key] = newest.data.Time.Sub(s.Time) < orphanAge || slices.ContainsFunc(c.notes, func(n note) bool { return n.Data == key && n.State != nil })
+			isKept[key] = newest.data.Time.Sub(s.Time) < orphanAge
 		}
 		if key != "" && !isKept[key] {
 			ids = append(ids, s.ID)

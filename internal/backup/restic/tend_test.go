@@ -87,3 +87,26 @@ func TestKeysCannotHideSnapshots(t *testing.T) {
 		t.Errorf("restic lists only the snapshots of %q (%v)", host, err)
 	}
 }
+
+func TestLoginOfARESTServer(t *testing.T) {
+	logins := make(chan string, 1)
+	store := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
+		user, password, _ := q.BasicAuth()
+		select {
+		case logins <- user + " " + password:
+		default:
+		}
+		w.WriteHeader(http.StatusNotFound)
+	}))
+	defer store.Close()
+	r := repositoryAt(t, "rest:"+store.URL+"/r0")
+	r.Env = append(r.Env, "RESTIC_REST_USERNAME=me", "RESTIC_REST_PASSWORD=barley/@:")
+	listing := &run{args: []string{"snapshots", "--no-lock"}}
+	err := r.do(t.Context(), listing)
+	if !errors.Is(err, errMissing) || strings.Contains(listing.said.all(), "barley") {
+		t.Fatalf("%v: %s", err, listing.said.all())
+	}
+	if login := <-logins; login != "me barley/@:" {
+		t.Errorf("the server gets the login %q", login)
+	}
+}

@@ -34,6 +34,9 @@ type Writer struct {
 	table  *table   // That of the last pass, and at first the same as before.
 	data   snapshot // It has the data of table.
 	key    string   // It is empty until a pass is stored.
+
+	since moment   // All that the Writer has stored before then is known to be there.
+	keys  []string // Those of all passes that have begun.
 }
 
 // OpenWriter is folder.OpenWriter. It makes the repository if known is empty.
@@ -62,7 +65,9 @@ func (r *Repository) create(ctx context.Context, c *catalog) (*catalog, error) {
 func (w *Writer) Status() folder.Status {
 	s := folder.Status{ID: w.catalog.ID}
 	if newest := w.catalog.newest(); newest != nil {
-		s.Newest = new(newest.State)
+		if s.Newest = new(newest.State); newest.isRewritten {
+			s.Newest.Mark = ""
+		}
 	}
 	return s
 }
@@ -74,7 +79,7 @@ func (w *Writer) Verify(context.Context, folder.Progress) error { return nil }
 func (w *Writer) Begin(ctx context.Context, q folder.Request, _ folder.Progress) (err error) {
 	c := w.catalog
 	if w.request = q; c.damage != "" && !q.Force {
-		return fmt.Errorf("%w: %s. A new state would share the damaged data. Mend the repository, and run 'urbdadm backup --repair'", folder.ErrDamaged, c.damage)
+		return fmt.Errorf("%w: %s. A new state would share the damaged data. Mend the repository, and run 'urbdadm backup RESOURCE --repair'", folder.ErrDamaged, c.damage)
 	}
 	// The catalog is from before the view. So a state that others overtake does not pass for newer than theirs.
 	if w.number = 1; c.newest() != nil {
@@ -86,9 +91,13 @@ func (w *Writer) Begin(ctx context.Context, q folder.Request, _ folder.Progress)
 	if err := w.repository.setRule(ctx, c, q.Keep); err != nil {
 		return err
 	}
-	if newest := c.newest(); newest != nil && !q.Force {
+	w.since = momentOf(c)
+	if newest := c.newest(); newest != nil && !q.Force && !newest.isRewritten {
 		w.before, err = w.repository.readTable(ctx, newest)
 		w.table, w.data = w.before, newest.data
+		if errors.Is(err, folder.ErrDamaged) {
+			err = errors.Join(err, w.repository.addNote(ctx, c, note{Data: newest.key, Damage: "its table cannot be read"}, nil))
+		}
 	}
 	return err
 }
@@ -121,6 +130,18 @@ type pass struct {
 
 // Store has restic read the pieces that the view lists as changed. It returns how many bytes it has read from the view.
 func (w *Writer) Store(ctx context.Context, from view.Source, progress folder.Progress) (read int64, _ error) {
+	read, err := w.store(ctx, from, progress)
+	// A restic that fails after a long pause may have stored an index first.
+	if err != nil && ctx.Err() == nil && w.since.isLongAgo() {
+		if c, unread := w.repository.readCatalog(ctx); unread == nil {
+			w.catalog = c
+			err = errors.Join(err, w.checkUnpruned(ctx))
+		}
+	}
+	return read, err
+}
+
+func (w *Writer) store(ctx context.Context, from view.Source, progress folder.Progress) (read int64, _ error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	// No version comes back, whatever the clock says, because its fraction of a second is random.
@@ -142,9 +163,11 @@ func (w *Writer) Store(ctx context.Context, from view.Source, progress folder.Pr
 	if w.table != nil {
 		parent = []string{"--parent", w.data.ID}
 	}
+	w.keys = append(w.keys, key)
 	progress(0, p.total)
 	err := (&tree{table: next, load: p.load}).serve(func(root *os.File) error {
-		return w.repository.do(ctx, &run{args: slices.Concat(backupArgs(dataTag+key), parent, []string{"--ignore-inode", "."}), dir: root})
+		return w.repository.do(ctx, &run{args: slices.Concat(backupArgs(dataTag+key), parent, []string{"--ignore-inode", "."}), dir: root,
+			lockPatience: backupPatience})
 	})
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -287,6 +310,9 @@ func (p *pass) checkUndoubted(volume *pieces, index int64, digest [sha256.Size]b
 
 // Commit makes the data of the last pass a state.
 func (w *Writer) Commit(ctx context.Context) (folder.State, error) {
+	if err := w.checkUnpruned(ctx); err != nil {
+		return folder.State{}, err
+	}
 	q := w.request
 	q.AnyDate = true // A sender that began later may have been quicker.
 	if err := w.admit(q); err != nil {
@@ -313,7 +339,11 @@ func (w *Writer) Commit(ctx context.Context) (folder.State, error) {
 	if err != nil {
 		return s, err
 	}
-	if w.catalog = c; c.state(w.key) == nil {
+	w.catalog = c
+	if err := w.checkUnpruned(ctx); err != nil { // The restic that stores the note may have been paused too.
+		return s, err
+	}
+	if w.catalog.state(w.key) == nil {
 		return s, errors.New("the new state was forgotten while it was stored. Check the clocks of the nodes, and repeat the command")
 	}
 	return s, nil

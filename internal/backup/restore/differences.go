@@ -1,9 +1,11 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"iter"
+	"slices"
 
 	"github.com/urbd/urbd/internal/backup"
 	"github.com/urbd/urbd/internal/backup/block"
@@ -23,26 +25,68 @@ type readableTarget interface {
 type differences struct {
 	from   backup.Reader
 	volume folder.Volume
+
+	// The blocks are listed one by one, until that takes too much memory. The set has grains, which are larger in a large volume.
+	listed []block.Run
 	set    *grains.Set
+}
+
+func (d *differences) add(r block.Run) {
+	r.IsZero = false
+	if d.listed = block.Append(d.listed, r); d.set == nil && len(d.listed) <= block.MostListed {
+		return
+	}
+	if d.set == nil {
+		d.set = grains.New(d.volume.Size)
+	}
+	for _, r := range d.listed {
+		d.set.Add(r.First*block.Size, r.Count*block.Size)
+	}
+	d.listed = d.listed[:0]
+}
+
+// ranges returns the first block and the end of each run. They ascend, and do not touch.
+func (d *differences) ranges(yield func(first, end int64) bool) {
+	if d.set != nil {
+		for from, to := range d.set.Within(0, d.volume.Size) {
+			if !yield(from/block.Size, block.Count(to)) {
+				return
+			}
+		}
+		return
+	}
+	slices.SortFunc(d.listed, func(a, b block.Run) int { return cmp.Compare(a.First, b.First) })
+	for left := d.listed; len(left) > 0; {
+		first, end := left[0].First, left[0].First
+		for ; len(left) > 0 && left[0].First <= end; left = left[1:] {
+			end = max(end, left[0].End())
+		}
+		if !yield(first, min(end, block.Count(d.volume.Size))) {
+			return
+		}
+	}
 }
 
 // findDifferences also checks the blocks of the state that it finds. base is as for backup.Reader.Differences.
 func findDifferences(ctx context.Context, from backup.Reader, v folder.Volume, to readableTarget, base string, progress func(step string) folder.Progress) (*differences, error) {
-	d := &differences{from, v, grains.New(v.Size)}
-	if _, isDisk := to.(*disk); isDisk { // Its head is erased for as long as the restore takes.
-		d.set.Add(0, headSize)
+	d := &differences{from: from, volume: v}
+	if disk, isDisk := to.(*disk); isDisk && !disk.keepHead() { // Its head is erased for as long as the restore takes.
+		d.add(block.Run{Count: headSize / block.Size})
 	}
-	found := func(r block.Run) { d.set.Add(r.First*block.Size, r.Count*block.Size) }
-	if err := from.Differences(ctx, v.Number, to, base, found, progress("comparing")); err != nil {
+	if err := from.Differences(ctx, v.Number, to, base, d.add, progress("comparing")); err != nil {
 		return nil, err
 	}
+	return d, d.check(ctx, progress("checking"))
+}
+
+func (d *differences) check(ctx context.Context, progress folder.Progress) error {
 	for runs := range d.requests() {
-		if err := from.ReadRuns(ctx, v.Number, runs, nil); err != nil {
-			return nil, err
+		if err := d.from.ReadRuns(ctx, d.volume.Number, runs, nil); err != nil {
+			return err
 		}
-		progress("checking")(min(runs[len(runs)-1].End()*block.Size, v.Size), v.Size)
+		progress(min(runs[len(runs)-1].End()*block.Size, d.volume.Size), d.volume.Size)
 	}
-	return d, nil
+	return nil
 }
 
 // requests cuts the differences into lists that are long enough for a round trip not to count, and short enough to show progress.
@@ -51,8 +95,8 @@ func (d *differences) requests() iter.Seq[[]block.Run] {
 	return func(yield func([]block.Run) bool) {
 		var runs []block.Run
 		room := int64(mostBlocks)
-		for from, to := range d.set.Within(0, d.volume.Size) {
-			for next, end := from/block.Size, block.Count(to); next < end; {
+		for next, end := range d.ranges {
+			for next < end {
 				run := block.Run{First: next, Count: min(end-next, room)}
 				if runs, room, next = append(runs, run), room-run.Count, run.End(); room > 0 && len(runs) < folder.MaxRuns {
 					continue

@@ -6,6 +6,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"testing"
 
 	"github.com/urbd/urbd/internal/backup"
@@ -52,7 +53,7 @@ func (s memoryState) ReadRuns(_ context.Context, _ int, runs []block.Run, take f
 	return nil
 }
 
-// A file stands in for the block device, whose head is erased and has to come back although it does not differ.
+// A file stands in for the block device, whose head is erased and has to come back also where it does not differ.
 func TestDiskGetsItsHeadAndTheDifferences(t *testing.T) {
 	const size = 24<<20 + 512
 	want := make([]byte, size+block.Size)
@@ -63,6 +64,9 @@ func TestDiskGetsItsHeadAndTheDifferences(t *testing.T) {
 		has[at]++
 		changed += int64(min(block.Size, size-at))
 	}
+	clear(want[5*block.Size:][:block.Size]) // The head differs in a block of zeroes, and in one with data.
+	has[7*block.Size]++
+	changed += 2 * block.Size
 	for _, shift := range []int64{0, 1} {
 		path := t.TempDir() + "/disk"
 		if err := os.WriteFile(path, has, 0o600); err != nil {
@@ -82,8 +86,30 @@ func TestDiskGetsItsHeadAndTheDifferences(t *testing.T) {
 		got, _ := os.ReadFile(path)
 		if shift != 0 && err == nil {
 			t.Error("blocks that nobody has asked for were taken")
-		} else if shift == 0 && (err != nil || written != headSize+changed || !bytes.Equal(got, want)) {
-			t.Errorf("%d bytes were written in place of %d (%v). The disk is right: %v", written, headSize+changed, err, bytes.Equal(got, want))
+		} else if shift == 0 && (err != nil || written != changed || !bytes.Equal(got, want)) {
+			t.Errorf("%d bytes were written in place of %d (%v). The disk is right: %v", written, changed, err, bytes.Equal(got, want))
 		}
+	}
+}
+
+// A grain of this volume has 256 KiB, and only a flood of differences is rounded to grains.
+func TestDifferencesOfALargeVolumeAreSingleBlocks(t *testing.T) {
+	d := &differences{volume: folder.Volume{Size: 10 << 40}}
+	for _, r := range []block.Run{{First: 900, Count: 1}, {First: 5, Count: 3, IsZero: true}, {First: 6, Count: 1}, {First: 8, Count: 1}} {
+		d.add(r)
+	}
+	if got, want := slices.Concat(slices.Collect(d.requests())...), []block.Run{{First: 5, Count: 4}, {First: 900, Count: 1}}; !slices.Equal(got, want) {
+		t.Errorf("it asks for %v, want %v", got, want)
+	}
+	for i := range int64(block.MostListed) {
+		d.add(block.Run{First: 1024 + 2*i, Count: 1})
+	}
+	want := []block.Run{{Count: 64}, {First: 896, Count: 64}, {First: 1024, Count: 2 * block.MostListed}}
+	var got []block.Run
+	for first, end := range d.ranges {
+		got = append(got, block.Run{First: first, Count: end - first})
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("after a flood it asks for %v, want %v", got, want)
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"os"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/internal/view"
 )
 
 // headSize covers the places where file systems, volume managers and partition tables have their signatures.
@@ -56,9 +58,19 @@ func (d *disk) ReadAt(p []byte, offset int64) (int, error) {
 	return n, cmp.Or(err, unset)
 }
 
-// writeHead makes the head stable as it is in memory.
-func (d *disk) writeHead() error {
-	if _, err := d.WriteAt(d.head, 0); err != nil {
+// keepHead reads the head, so that Finish puts back all of it that is not written meanwhile. It reports whether it could.
+func (d *disk) keepHead() bool {
+	head := view.Buffer(len(d.head))
+	if n, _ := d.ReadAt(head, 0); n < len(head) {
+		return false
+	}
+	d.head = head
+	return true
+}
+
+// writeHead makes a head stable.
+func (d *disk) writeHead(head []byte) error {
+	if _, err := d.WriteAt(head, 0); err != nil {
 		return err
 	}
 	return d.Sync()
@@ -67,7 +79,7 @@ func (d *disk) writeHead() error {
 // withinHead returns how many bytes of a range lie in the head. The first call erases the head on the disk.
 func (d *disk) withinHead(offset, length int64) (_ int64, err error) {
 	if !d.isErased {
-		err = d.writeHead()
+		err = d.writeHead(zeroes[:len(d.head)])
 		d.isErased = err == nil
 	}
 	return min(max(int64(len(d.head))-offset, 0), length), err
@@ -85,7 +97,7 @@ func (d *disk) Write(data []byte, offset int64) error {
 	return err
 }
 
-var zeroes [1 << 20]byte
+var zeroes [headSize]byte
 
 // Zero frees the range on a disk that then reads zeroes there. It writes short ranges, which the page cache joins with their
 // neighbours.
@@ -93,6 +105,9 @@ func (d *disk) Zero(offset, length int64) error {
 	kept, err := d.withinHead(offset, length)
 	if err != nil {
 		return err
+	}
+	if kept > 0 {
+		clear(d.head[offset:][:kept])
 	}
 	offset, length = offset+kept, length-kept
 	if length > int64(len(zeroes)) && unix.Fallocate(int(d.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, offset, length) == nil {
@@ -110,5 +125,5 @@ func (d *disk) Finish() error {
 	if err := d.Sync(); err != nil {
 		return err
 	}
-	return d.writeHead()
+	return d.writeHead(d.head)
 }

@@ -43,8 +43,9 @@ type Job struct {
 
 	IsChecked bool // The caller has just checked the state.
 	IsFull    bool // Every block is written, and none of the destination is read.
-	// Base may be nil. It is called when the restore has begun, and returns the name of a state whose data the destination has, or "".
-	Base func() string
+	// Undo, unless it is empty, names a state that has been taken of a Resource since Open. Write overwrites nothing that this state
+	// cannot bring back.
+	Undo string
 
 	Progress func(step string, done, total int64)
 	Stderr   io.Writer
@@ -55,6 +56,7 @@ type Job struct {
 
 	Written int64 // Write has written or zeroed so many bytes.
 
+	isHeld      bool // Keep has held the state, and Write has not taken that hold over.
 	from        backup.Reader
 	targets     []Target
 	differences []*differences // There is one for each target, unless every block is written.
@@ -109,6 +111,19 @@ func (j *Job) What() string {
 	return text
 }
 
+// Keep holds the state before Write does, for a caller that takes long to get there. A folder needs no such hold, because it
+// prunes no state that is open, and neither does a snapshot. Close ends the hold, unless Write has been called.
+func (j *Job) Keep(ctx context.Context) error {
+	last := j.To.Last()
+	isHeldByLast := last.IsUnfinished() && last.State == j.State.Name()
+	if j.Place.Restic == "" || len(j.State.Snapshots()) > 0 || isHeldByLast {
+		return nil
+	}
+	_, err := j.Place.Hold(ctx, j.State.Name(), j.Holder, j.Stderr)
+	j.isHeld = err == nil
+	return err
+}
+
 // Open opens the destination.
 func (j *Job) Open(ctx context.Context) (err error) {
 	j.targets, err = j.To.Open(ctx, j.Volumes)
@@ -121,7 +136,14 @@ func (j *Job) Close() {
 	if j.from != nil {
 		j.from.Close()
 	}
-	j.targets, j.from = nil, nil
+	if j.isHeld {
+		ctx, cancel := tidying(context.Background())
+		defer cancel()
+		if err := j.Place.Release(ctx, j.State.Name(), j.Holder, j.Stderr); err != nil {
+			j.warnOfHold(j.beginning(control.Restore{}), err)
+		}
+	}
+	j.targets, j.from, j.isHeld = nil, nil, false
 }
 
 func closeAll(targets []Target) {
@@ -147,6 +169,9 @@ func (j *Job) Announce(ctx context.Context) error {
 // Write holds the state, checks it before anything is overwritten in place, and writes it.
 func (j *Job) Write(ctx context.Context) error {
 	defer debug.SetGCPercent(debug.SetGCPercent(25)) // As in a backup, nearly all memory is buffers without pointers.
+	if err := j.checkUndo(ctx); err != nil {
+		return fmt.Errorf("%w. Nothing was changed", err)
+	}
 	before := j.To.Last()
 	if before.IsUnfinished() && before.State == j.State.Name() && before.LeavesFolder { // This job finishes a new start.
 		j.Holder = ""
@@ -205,23 +230,65 @@ func (j *Job) begin(ctx context.Context, begun control.Restore) error {
 		}
 		return j.To.Remember(ctx, begun)
 	}
-	// The record comes first here. It keeps new clients away, whose writes the comparison might miss.
+	if j.Undo == "" { // The record comes first. It keeps new clients away, whose writes the comparison might miss.
+		if err := j.To.Remember(ctx, begun); err != nil {
+			return err
+		}
+		return j.compare(ctx, "")
+	}
+	// The two states tell the differences while the resource is still open to all, so an interrupt leaves it as it was.
+	if err := j.compare(ctx, j.Undo); err != nil {
+		return err
+	}
 	if err := j.To.Remember(ctx, begun); err != nil {
 		return err
 	}
-	base := ""
-	if j.Base != nil {
-		base = j.Base()
-	}
+	return j.To.(*Resource).checkUnused(j.Undo)
+}
+
+// compare finds the differences of all volumes. base is as for backup.Reader.Differences.
+func (j *Job) compare(ctx context.Context, base string) error {
 	for i, v := range j.Volumes {
 		d, err := findDifferences(ctx, j.from, v, j.targets[i].(readableTarget), base, j.progressOf)
 		if errors.Is(err, errors.ErrUnsupported) {
-			j.differences = nil
 			return j.check(ctx)
 		} else if err != nil {
 			return fmt.Errorf("%s: %w", j.Place, err)
 		}
 		j.differences = append(j.differences, d)
+	}
+	return nil
+}
+
+// checkUndo reads the blocks of Undo that are going to be overwritten. Most of them have been stored by earlier backups, and the
+// destination may have the last good copy.
+func (j *Job) checkUndo(ctx context.Context) error {
+	if j.Undo == "" {
+		return nil
+	}
+	undo, err := j.Place.Open(ctx, j.Undo, j.Stderr)
+	if err != nil {
+		return err
+	}
+	defer undo.Close()
+	progress := j.progressOf("checking " + j.Undo)
+	for _, v := range j.Volumes {
+		d := &differences{from: undo, volume: v}
+		if err = undo.Differences(ctx, v.Number, nil, j.Word, d.add, progress); err == nil {
+			err = d.check(ctx, progress)
+		}
+		if err != nil {
+			break
+		}
+	}
+	if errors.Is(err, errors.ErrUnsupported) {
+		err = undo.Check(ctx, progress)
+	}
+	if errors.Is(err, backup.ErrDamaged) {
+		_ = j.Place.Suspect(ctx, j.Undo, j.Stderr) // The user hears of the damage in any case.
+	}
+	if err != nil {
+		return fmt.Errorf("%s would not bring the present data back: %s: %w", j.Undo, j.Place, err)
 	}
 	return nil
 }
@@ -232,7 +299,7 @@ func (j *Job) mayLeaveOut(ctx context.Context) bool {
 	if !isResource || j.IsFull {
 		return false
 	}
-	if j.Base != nil || r.isKinOf(&j.State) {
+	if j.Undo != "" || r.isKinOf(&j.State) {
 		return true
 	}
 	l, _ := j.Place.List(ctx, j.Stderr) // A disk remembers only a few generations, and the place has followed them all.
@@ -278,8 +345,9 @@ func tidying(ctx context.Context) (context.Context, context.CancelFunc) {
 
 // hold returns the holder of the state, or "". A folder that cannot be written must not stop a restore.
 func (j *Job) hold(ctx context.Context, before control.Restore) string {
-	if j.Holder == "" {
-		return ""
+	if j.Holder == "" || j.isHeld {
+		j.isHeld = false
+		return j.Holder
 	}
 	holder := j.Holder
 	if before.IsUnfinished() && before.State == j.State.Name() {

@@ -33,6 +33,8 @@ type Resource struct {
 	stderr io.Writer
 	now    *control.Resource
 	last   control.Restore
+
+	written uint64 // It is what sectorsWritten returned before Open.
 }
 
 // FindResource asks the daemon for a resource.
@@ -131,7 +133,7 @@ func (r *Resource) Open(ctx context.Context, volumes []folder.Volume) (targets [
 	if err := r.CheckFree(volumes); err != nil {
 		return nil, err
 	}
-	if r.last.IsUnfinished() {
+	if r.written = r.sectorsWritten(); r.last.IsUnfinished() {
 		if err := r.ask(&genl.RestoreParms{Admits: true}); err != nil {
 			return nil, err
 		}
@@ -153,6 +155,30 @@ func (r *Resource) Open(ctx context.Context, volumes []folder.Volume) (targets [
 	return targets, nil
 }
 
+// sectorsWritten counts the writes of applications, also on a node without a disk, and those of a resync.
+func (r *Resource) sectorsWritten() (sum uint64) {
+	for _, d := range r.now.Devices {
+		sum += d.Stats.Write
+	}
+	return sum
+}
+
+// hasOtherClients reports whether the socket of a volume has more clients than the restore.
+func hasOtherClients(d control.Device) bool { return strings.Contains(d.Facts.Clients, "), ") }
+
+// checkUnused refuses a resource that may have writes which a state lacks that was taken after Open. Only the record of the
+// restore keeps further clients away, so this is called after Remember.
+func (r *Resource) checkUnused(state string) error {
+	if err := r.look(); err != nil {
+		return err
+	}
+	isShared := slices.ContainsFunc(r.now.Devices, func(d control.Device) bool { return r.last.Has(int(d.Volume)) && hasOtherClients(d) })
+	if isShared || r.sectorsWritten() != r.written {
+		return fmt.Errorf("%s has been in use meanwhile, so %s may lack writes. Stop what opens its volumes, or wait for the end of its resync, and repeat the command", r.name, state)
+	}
+	return nil
+}
+
 // How long Remember waits for the daemons.
 const (
 	answerPatience = time.Minute
@@ -167,7 +193,7 @@ func (r *Resource) Remember(ctx context.Context, next control.Restore) error {
 	}
 	isBeginning := next.IsUnfinished()
 	for _, d := range r.now.Devices { // A socket takes further clients, and the check of the state has taken its time.
-		if isNew := next.Has(int(d.Volume)) && !r.last.Has(int(d.Volume)); isNew && strings.Contains(d.Facts.Clients, "), ") {
+		if isNew := next.Has(int(d.Volume)) && !r.last.Has(int(d.Volume)); isNew && hasOtherClients(d) {
 			return fmt.Errorf("volume %d of %s has come into use by one of these: %s. Stop that first", d.Volume, r.name, d.Facts.Clients)
 		}
 	}

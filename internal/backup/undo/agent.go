@@ -36,7 +36,7 @@ const (
 	stepStore    step = "store"  // Make a backup, which is the snapshot Name unless that is empty.
 
 	// These are the steps of the node that restores. rollback.go has its side of them.
-	stepChoose step = "choose" // Open the state Name.
+	stepChoose step = "choose" // Open the state Name, and keep it from the rule.
 	stepClaim  step = "claim"  // Become Primary, and open the volumes.
 	stepWrite  step = "write"  // Write the state. The volumes have the data of the state Name, unless that is empty.
 	stepLeave  step = "leave"  // Close the volumes, and go back to the role from before stepClaim.
@@ -82,6 +82,7 @@ type standing struct {
 
 	Service      servicefile.Mode // It is empty without a service.
 	IsUnfinished bool             // A restore has not ended.
+	Restoring    string           // The name of its state, if that is known.
 
 	Home       *farcopy.Home
 	IsRepeated bool
@@ -104,7 +105,6 @@ type agent struct {
 	job        *restore.Job
 	resource   *restore.Resource
 	isPromoted bool
-	traffic    uint64 // It is what trafficOf returned when the volumes were opened, or 0.
 }
 
 type outcome struct {
@@ -184,13 +184,17 @@ func (a *agent) do(ctx context.Context, q *request, r *reply) (err error) {
 }
 
 func standingOf(resource string) (s standing) {
+	var err error
+	if s.Home, s.IsRepeated, err = farcopy.HomeOf(resource); err != nil {
+		s.Home, s.Unreadable = nil, err.Error()
+	}
 	r, err := promoter.Look(resource)
 	if err != nil {
 		s.Down = err.Error()
 		return s
 	}
-	if s.Home, s.IsRepeated, err = farcopy.HomeOf(resource); err != nil {
-		s.Home, s.Unreadable = nil, err.Error()
+	if r.Restore().IsUnfinished() {
+		s.Restoring = r.Restore().State
 	}
 	if service, _ := servicefile.Read(resource); service != nil { // A damaged file starts nothing.
 		s.Service = service.Mode
@@ -228,6 +232,10 @@ func (a *agent) store(ctx context.Context, q *request, place backup.Place) (back
 	}
 	for began := time.Now(); ; time.Sleep(answerPeriod) {
 		r, err := backup.Run(ctx, o)
+		if errors.Is(err, backup.ErrForeign) || errors.Is(err, folder.ErrOlder) {
+			return r, fmt.Errorf("%w. Only a backup takes --force. If these data are to follow the states there, run 'urbdadm backup %s %s --force' on %s, and repeat the command",
+				err, q.Resource, remote.Quote(place.String()), o.Node)
+		}
 		waited := time.Since(began)
 		if !errors.Is(err, backup.ErrBusy) || waited > busyPatience {
 			return r, err

@@ -149,7 +149,8 @@ func (j *Job) knownHome(near *node) (_ *farcopy.Home, isRepeated bool) {
 	return nil, false
 }
 
-// findHome chooses the place, and writes it so that it means the same on every node. A folder without a host is that of near.
+// findHome chooses the place, and writes it so that it means the same on every node. A folder or a repository that is named
+// without a host is on this node, and a folder of a schedule is that of near.
 func (j *Job) findHome(near *node) (err error) {
 	j.home, j.isRepeated = j.knownHome(near)
 	if j.home != nil {
@@ -169,7 +170,17 @@ func (j *Job) findHome(near *node) (err error) {
 			named.Host = j.Hosts[0]
 			named.Path, err = filepath.Abs(named.Path)
 		}
-		if j.home == nil || j.home.Place != named.String() {
+		isNew := j.home == nil || j.home.Place != named.String()
+		if filepath.IsAbs(named.Restic) {
+			named.Keys = new(*named.Keys)
+			if !isNew && j.home.Keys != nil {
+				named.Keys.Host = j.home.Keys.Host
+			}
+			if isNew && named.Keys.Host == "" || j.Anew {
+				named.Keys.Host = j.Hosts[0]
+			}
+		}
+		if isNew {
 			j.home, j.isRepeated = &farcopy.Home{Place: named.String()}, false
 		}
 		j.home.Keys = named.Keys

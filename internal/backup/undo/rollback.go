@@ -7,8 +7,6 @@ import (
 	"os"
 	"time"
 
-	"github.com/urbd/urbd/control"
-	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/backup"
 	"github.com/urbd/urbd/internal/backup/folder"
@@ -28,10 +26,12 @@ type rollback struct {
 	writer *node  // It is the Primary, or becomes that for a while.
 	sender *node  // It is nil after an unfinished restore, whose data are not worth keeping.
 	undo   string // The snapshot that gets the present data. It is empty without a sender.
+
+	isChosen bool // The writer has the state open.
 }
 
 // Rollback gives the resource the data of a snapshot or another state, after showing the plan.
-func (j *Job) Rollback(word string) error {
+func (j *Job) Rollback(word string) (err error) {
 	defer j.close()
 	r := &rollback{Job: j}
 	if err := r.plan(word); err != nil {
@@ -44,7 +44,6 @@ func (j *Job) Rollback(word string) error {
 		return err
 	}
 	fmt.Fprintln(j.Out)
-	// The backups that follow prune no state that is open in a folder, and none at all in a repository.
 	choice := request{Do: stepChoose, Name: r.state.Name(), Taken: r.state.Time}
 	if names := r.state.Snapshots(); len(names) > 0 { // The state of another sender may have the same name.
 		choice.Name = names[0]
@@ -52,6 +51,8 @@ func (j *Job) Rollback(word string) error {
 	if _, err := j.ask(r.writer, choice); err != nil {
 		return remote.Unchanged(err)
 	}
+	r.isChosen = true
+	defer func() { err = errors.Join(err, r.leave()) }()
 	if r.writer.Service != servicefile.Run {
 		return r.replaceData()
 	}
@@ -67,7 +68,7 @@ func (j *Job) Rollback(word string) error {
 	}
 	// This leaves little to be stored while the service is stopped, and shows that the place takes a state.
 	if err := j.do(r.sender, stepStore, ""); err != nil {
-		return remote.Unchanged(err)
+		return r.notKept(err)
 	}
 	return s.WhileStopped("a rollback to "+word, r.replaceData)
 }
@@ -130,13 +131,13 @@ func (r *rollback) show(word string) {
 
 // replaceData is called while no service runs. The volumes are taken first, so that the snapshot has all that is overwritten.
 func (r *rollback) replaceData() (err error) {
-	defer func() { err = errors.Join(err, r.do(r.writer, stepLeave, "")) }()
+	defer func() { err = errors.Join(err, r.leave()) }()
 	if err := r.do(r.writer, stepClaim, ""); err != nil {
 		return remote.Unchanged(err)
 	}
 	if r.sender != nil {
 		if err := r.do(r.sender, stepStore, r.undo); err != nil {
-			return remote.Unchanged(err)
+			return r.notKept(err)
 		}
 		fmt.Fprintf(r.Out, "The present data are kept as the snapshot %s.\n", r.undo)
 	}
@@ -153,6 +154,20 @@ func (r *rollback) replaceData() (err error) {
 		fmt.Fprintf(r.Out, "'urbdadm rollback %s %s%s' undoes that.\n", r.Resource, r.undo, from)
 	}
 	return nil
+}
+
+// notKept names the way out where the place does not take the present data.
+func (r *rollback) notKept(err error) error {
+	return fmt.Errorf("%w. To go back without keeping the present data, run 'urbdadm restore %s %s --state %s' on the Primary",
+		remote.Unchanged(err), remote.Quote(r.home.Place), r.Resource, r.state.Name())
+}
+
+func (r *rollback) leave() error {
+	if !r.isChosen {
+		return nil
+	}
+	r.isChosen = false
+	return r.do(r.writer, stepLeave, "")
 }
 
 // The rest of this file is the side of the agent.
@@ -178,6 +193,10 @@ func (a *agent) choose(ctx context.Context, q *request, place backup.Place) (err
 		job.Close()
 		return fmt.Errorf("%s is smaller than the state. Grow it, or use 'urbdadm restore'", q.Resource)
 	}
+	if err := job.Keep(ctx); err != nil {
+		job.Close()
+		return err
+	}
 	a.job = job
 	return nil
 }
@@ -193,39 +212,11 @@ func (a *agent) claim(ctx context.Context, resource string) error {
 		}
 		a.isPromoted = true
 	}
-	if err := a.job.Open(ctx); err != nil {
-		return err
-	}
-	running, err := client.ExamineNamed(resource)
-	a.traffic = trafficOf(control.FindResource(running, resource))
-	return err
-}
-
-// trafficOf returns a number that changes with each write to a resource of which this node is Primary. It returns 0 if it cannot
-// tell, because only a disk counts writes. r may be nil.
-func trafficOf(r *control.Resource) uint64 {
-	if r == nil {
-		return 0
-	}
-	traffic := uint64(1)
-	for _, d := range r.Devices {
-		if d.Info.DiskState != genl.UpToDate {
-			return 0
-		}
-		traffic += d.Stats.Write
-	}
-	return traffic
+	return a.job.Open(ctx)
 }
 
 func (a *agent) write(ctx context.Context, q *request) (int64, error) {
-	// Nothing keeps a further client from a socket before the restore has begun. If one has written, the volumes are read.
-	a.job.Base = func() string {
-		running, err := client.ExamineNamed(q.Resource)
-		if err != nil || a.traffic == 0 || trafficOf(control.FindResource(running, q.Resource)) != a.traffic {
-			return ""
-		}
-		return q.Name
-	}
+	a.job.Undo = q.Name
 	err := a.job.Write(ctx)
 	return a.job.Written, err
 }

@@ -68,12 +68,46 @@ func (j *Job) spreadHome() {
 	}
 	if before := j.nodes[0].Home; j.home.Keys != nil && (before == nil || before.Place != j.home.Place) {
 		fmt.Fprintf(j.Out, "All nodes keep the password and the keys in %s. Keep a copy elsewhere: a lost password is a lost backup.\n", farcopy.HomeDir)
+		if host := j.home.Keys.Host; host != "" {
+			fmt.Fprintf(j.Out, "The repository is on %s. The other nodes reach it through SFTP.\n", host)
+		}
 	}
 	for _, n := range j.nodes {
 		if err := j.do(n, stepRemember, ""); err != nil {
 			j.warn("A node does not remember the place: %v.", err)
 		}
 	}
+}
+
+// Spread gives the place of the snapshots, with its keys, to those of staying that know of none. Any of Hosts may have it.
+func (j *Job) Spread(staying []string) error {
+	defer j.close()
+	j.Progress = func(string, int64, int64) {}
+	for _, host := range j.Hosts {
+		session, err := remote.Open(host, remote.Undo, j.Err)
+		if err != nil {
+			return err
+		}
+		n := &node{Session: session}
+		j.nodes = append(j.nodes, n)
+		r, err := j.ask(n, request{Do: stepLook})
+		if n.standing = r.Standing; err != nil {
+			return err
+		}
+	}
+	if j.home, j.isRepeated = j.knownHome(j.nodes[0]); j.home == nil || j.isRepeated {
+		return nil
+	}
+	for _, n := range j.nodes {
+		if n.Home != nil || !slices.Contains(staying, n.Host) {
+			continue
+		}
+		if err := j.do(n, stepRemember, ""); err != nil {
+			return fmt.Errorf("the place of the snapshots cannot be carried along: %w", err)
+		}
+		fmt.Fprintf(j.Out, "%s now knows the place of the snapshots, %s.\n", n.Host, j.home.Place)
+	}
+	return nil
 }
 
 // List returns the states of the place that are snapshots.
@@ -92,6 +126,9 @@ func (j *Job) Delete(name string) error {
 	s, err := folder.Choose(j.listing.States, name)
 	if err != nil || !slices.Contains(s.Snapshots(), name) {
 		return fmt.Errorf("%s has no snapshot %.128q in %s. 'urbdadm snapshot %[1]s --list' shows the names", j.Resource, name, j.home.Place)
+	}
+	if j.find(func(n *node) bool { return n.Restoring == s.Name() }) != nil {
+		return fmt.Errorf("a rollback or a restore to the snapshot %s has not ended. Repeat that first, or roll back to another snapshot", name)
 	}
 	if j.DryRun {
 		fmt.Fprintf(j.Out, "The snapshot %s of %s would be deleted.\n", name, j.Resource)

@@ -207,7 +207,7 @@ func adviseOnDamage(place backup.Place, err error) error {
 		return err
 	}
 	if place.Restic != "" {
-		return refusal.Because("%w", err).Then("Try another state with --state. Mend the repository as restic's manual says under Troubleshooting, and run 'urbdadm backup --repair'.")
+		return refusal.Because("%w", err).Then("Try another state with --state. Mend the repository as restic's manual says under Troubleshooting, and run 'urbdadm backup RESOURCE --repair'.")
 	}
 	return refusal.Because("%w", err).Then("The next backup stores a whole state again. Try another state with --state, or save what is left of this one with 'qemu-img convert'.")
 }

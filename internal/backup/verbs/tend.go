@@ -102,6 +102,11 @@ func (c command) repairCatalog(ctx context.Context, o backup.Options) error {
 	}
 	if o.Place.Restic != "" {
 		fmt.Fprintf(c.Out, "restic has read all of %s, and found no error. It takes backups again.\n", o.Place)
+		for _, s := range out.States {
+			if s.Damage != "" {
+				terminal.Labelled(c.Err, "warning", fmt.Sprintf("The state %s is lost (%s).", s.Name(), notesOn(s)))
+			}
+		}
 		return nil
 	}
 	fmt.Fprintf(c.Out, "The catalog is made again. The old one, and all that belongs to no state, is in a folder unlisted-* there.\n\n")

@@ -36,6 +36,8 @@ var (
 type filesOfResource struct {
 	damaged []error // The refusals.
 	rescued []rescued.Summary
+
+	snapshots []string // Those that were seen damaged.
 }
 
 // checks reads the file of each row that the daemon or a unit would read later. Votes are read with their sightings. The
@@ -67,7 +69,11 @@ func storedFiles(resources []control.Resource) map[string]filesOfResource {
 		files := kept.Usual().Find("", func(r *kept.Row) bool { return checks[r] != nil })
 		for i := range resources {
 			saved, damaged := rescued.Summaries(kept.Resyncs.Path(folders.VarLib, resources[i].Name))
-			found <- filesOfResource{append(refusals(&resources[i], files), damaged...), saved}
+			of := filesOfResource{damaged: append(refusals(&resources[i], files), damaged...), rescued: saved}
+			if home, _ := farcopy.ReadHome(resources[i].Name); home != nil { // A damaged file is among the refusals.
+				of.snapshots = home.Damaged
+			}
+			found <- of
 		}
 	}()
 	all, late := map[string]filesOfResource{}, time.After(filePatience)

@@ -82,7 +82,7 @@ func (c command) judgeResources(names []string, salt string) health.NodeReport {
 		in := health.Context{Node: j.conf.Node, Now: time.Now(), File: compare(r.Name), Service: serviceOf(r.Name), Backup: farcopy.Look(r.Name),
 			PeerDisk:            func(_, peer string, volume uint32) string { return peerDisk(t, peer, volume) },
 			IsPromiseConfigured: func(string) bool { return configuresPromise(t) }}
-		in.DamagedFiles, in.Rescued = files[r.Name].damaged, files[r.Name].rescued
+		in.DamagedFiles, in.Rescued, in.DamagedSnapshots = files[r.Name].damaged, files[r.Name].rescued, files[r.Name].snapshots
 		if in.Service != nil {
 			in.Service.IsStarting = j.starting["urbd-promoter@"+r.Name+".service"]
 		}

@@ -48,7 +48,7 @@ var jobs = []job{
 	},
 	{
 		name: "backup-life", about: "a repeated backup through the renewal of all nodes, a killed rollback of a service, and a store of restic that fails",
-		commands: []string{"URBD_LIFE=1 " + endlessTest + "-run ^TestSchedule|^TestKilledRollback|^TestStoreThatFails$ ./internal/backup/farcopy/e2e ./internal/backup/restic"},
+		commands: []string{"URBD_LIFE=1 " + endlessTest + "-run ^TestSchedule|^TestKilledRollback|^TestSnapshotsInA|^TestStoreThatFails$ ./internal/backup/farcopy/e2e ./internal/backup/restic"},
 	},
 	{
 		name: "backup-restic", about: "a repository that is full, damaged, or has several senders, and a restic that is killed; RESTIC is the program",
@@ -76,7 +76,8 @@ var jobs = []job{
 	},
 	{
 		name: "removed-nodes", about: "a forced server goes on with new nodes and with its backup, and the two nodes that it has removed come back",
-		commands: []string{"go test -count=1 -v -timeout 10m -run TestRemovedNodesComeBack ./internal/backup/farcopy/e2e -way-back"},
+		commands: []string{"go test -count=1 -v -timeout 10m -run TestRemovedNodesComeBack ./internal/backup/farcopy/e2e -way-back",
+			"go test -count=1 -v -timeout 20m -run TestRemovedNodesComeBack ./internal/backup/farcopy/e2e -way-back -way-back-restic"},
 	},
 	{
 		name: "forced-service", about: "a service runs on a server that was forced beside a lost witness, and on a single node that grows into a cluster",

@@ -3,6 +3,7 @@ package e2e
 import (
 	"flag"
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 
@@ -13,6 +14,7 @@ import (
 )
 
 var wayBack = flag.Bool("way-back", false, "run the story of nodes that come back after their removal")
+var wayBackRestic = flag.Bool("way-back-restic", false, "that story has its backup in a repository of restic")
 
 func awaitSaid(t *testing.T, m *servicelab.Machine, script, want string) (text string) {
 	t.Helper()
@@ -39,12 +41,25 @@ func TestRemovedNodesComeBack(t *testing.T) {
 		m.Shell(`mount -t tmpfs -o mode=1777 own /var/tmp && mkdir -p "$PWD"`)
 		m.Boot()
 	})
+	place, options, there := "far:/srv/backup", "", "/srv/backup"
+	if *wayBackRestic {
+		far.Sh(`echo Subsystem sftp internal-sftp >>/etc/ssh/sshd_config; systemctl restart ssh`)
+		if err := os.CopyFS(far.Path("/srv/backup"), os.DirFS("../../restic/e2e/testdata/empty")); err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range []*servicelab.Machine{alpha, far} {
+			m.Put("/etc/password", "open-sesame\n")
+			m.Put("/etc/keys", "RESTIC_CACHE_DIR=/srv/cache\n")
+		}
+		place, options = "restic:sftp:"+place, " --password-file /etc/password --env-file /etc/keys"
+		there = "restic:" + there + options
+	}
 	all[:5].WatchAddress(servicelab.Address)
 	alpha.Sh(`urbdadm init demo alpha:/dev/sdb beta:/dev/sdb gamma:none; urbdadm wait-sync demo; urbdadm may-stop --wait
-		urbdadm service demo --yes --unit app --address ` + servicelab.Address + "/24; urbdadm backup demo far:/srv/backup --every 2s --yes")
-	const health, list = "urbdadm health demo", "urbdadm backup --list /srv/backup"
+		urbdadm service demo --yes --unit app --address ` + servicelab.Address + "/24; urbdadm backup demo " + place + options + " --every 2s --yes")
+	health, list := "urbdadm health demo", "urbdadm backup --list "+there
 	sumOf := func(options string) string {
-		return far.Sh("urbdadm view --from /srv/backup " + options + ` -- sh -c 'nbdcopy "$URBD_VIEW" - | cksum'`)
+		return far.Sh("urbdadm view --from " + there + " " + options + ` -- sh -c 'nbdcopy "$URBD_VIEW" - | cksum'`)
 	}
 
 	beta.Cut()
@@ -55,7 +70,7 @@ func TestRemovedNodesComeBack(t *testing.T) {
 	alpha.CutPower()
 	gamma.CutPower()
 	beta.Mend()
-	expect(t, awaitSaid(t, beta, health, "The backup has a NEWER STATE"), "urbdadm primary --force demo", "urbdadm restore far:/srv/backup demo --state")
+	expect(t, awaitSaid(t, beta, health, "The backup has a NEWER STATE"), "urbdadm primary --force demo", "urbdadm restore "+place+" demo --state")
 	ahead := statusOn(beta).Ahead
 
 	t.Log("While alpha is a node, its state is the one that counts.")

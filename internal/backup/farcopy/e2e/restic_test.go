@@ -95,3 +95,29 @@ func TestPostgresInS3(t *testing.T) {
 	expect(t, query(servicelab.Machines{far}, "select * from commits"), "4711")
 	far.Sh("set -a; . /etc/keys; restic -r s3:http://far:8333/bucket/demo -p /etc/password --no-lock check --read-data; ! grep -rq PG_VERSION /srv/s3")
 }
+
+// The repository is a folder on the node where the first snapshot is typed.
+func TestSnapshotsInARepositoryOfANode(t *testing.T) {
+	needLongRun(t)
+	s := newSite(t, lab.Options{DiskMB: 16})
+	alpha, beta, gamma := s.alpha, s.beta, s.gamma
+	gamma.Sh(`echo Subsystem sftp internal-sftp >>/etc/ssh/sshd_config; systemctl restart ssh`)
+	if err := os.CopyFS(gamma.Path("/srv/repo"), os.DirFS("../../restic/e2e/testdata/empty")); err != nil {
+		t.Fatal(err)
+	}
+	gamma.Put("/etc/password", "open-sesame\n")
+	gamma.Put("/etc/keys", "RESTIC_CACHE_DIR=/srv/cache\n")
+	want := fill(alpha, "1M")
+	expect(t, gamma.Sh("urbdadm snapshot demo one --to restic:/srv/repo --password-file /etc/password --env-file /etc/keys"), "The repository is on gamma.")
+	fill(alpha, "4K")
+	beta.Sh("urbdadm rollback demo one")
+	expect(t, alpha.Sh("nbdcopy "+volume+" - | cksum"), want)
+
+	t.Log("The keys outlast a change of the place, and apply gives them to a node that lacks them.")
+	gamma.Sh("urbdadm snapshot demo two --to far:/srv/backup")
+	beta.Sh("rm /var/lib/urbd/places/demo.json")
+	expect(t, alpha.Sh("urbdadm apply demo alpha:/dev/sdb beta:/dev/sdb gamma:/dev/sdb"), "beta now knows the place of the snapshots")
+	expect(t, beta.Sh("urbdadm backup demo --list; urbdadm backup --list restic:/srv/repo"), "snapshot two", "snapshot one")
+	gamma.Sh("urbdadm snapshot demo three --to restic:/srv/repo")
+	expect(t, alpha.Sh("urbdadm destroy demo --dry-run"), "WITHOUT A COPY OF THE PASSWORD")
+}

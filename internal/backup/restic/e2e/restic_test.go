@@ -133,3 +133,70 @@ func TestStoredBy06(t *testing.T) {
 	s.sh("urbdadm restore restic:old ./image --state sample $KEYS")
 	s.expectFile("image", want)
 }
+
+// The volume has the only good copy of a block, on which the snapshot before the rollback builds.
+func TestRollbackOverwritesNoLastCopy(t *testing.T) {
+	needLongRun(t)
+	s := newSite(t)
+	s.write(0, noise(1, block))
+	s.sh("urbdadm snapshot r0 clean --to $PLACE $KEYS")
+	s.write(8*mib, noise(2, 2*mib))
+	s.sh(`urbdadm backup r0; pack=$(ls -S repo/data/*/* | head -1); chmod u+w $pack; printf damage | dd of=$pack bs=1 seek=100 conv=notrunc`)
+	s.write(0, noise(3, block))
+	want := s.content()
+	s.exits(2, "urbdadm rollback r0 clean --yes || exit 2", "before-rollback-1 would not bring the present data back", "Nothing was changed")
+	s.expectVolume(want)
+	s.sh("urbdadm health r0 || :; urbdadm snapshot r0 --list | tee list; ! grep whole list", "were damaged when this node last looked: before-rollback-1")
+	s.exits(1, "urbdadm rollback r0 clean --yes", "without keeping the present data, run 'urbdadm restore restic:")
+}
+
+// Until its first write, a rollback that is killed leaves the volume open.
+func TestRollbackIsKilledWhileItChecks(t *testing.T) {
+	needLongRun(t)
+	s := newSite(t)
+	s.write(0, noise(1, block))
+	s.sh("urbdadm snapshot r0 clean --to $PLACE $KEYS")
+	s.write(0, noise(2, block))
+	want := s.content()
+	key := strings.TrimSpace(s.sh(`restic snapshots --json | grep -o 'urbd-state=[^"]*:clean' | cut -d: -f2`))
+	s.put("trouble", `case "$*" in mount*`+key+`*) kill -KILL $PPID; exit 1;; esac`)
+	s.exits(1, "urbdadm rollback r0 clean --yes")
+	s.expectVolume(want)
+}
+
+// A client writes while the present data are stored. The rollback must not overwrite that.
+func TestRollbackLosesNoLateWrite(t *testing.T) {
+	s := newSite(t)
+	s.write(0, noise(1, block))
+	s.sh("urbdadm snapshot r0 clean --to $PLACE $KEYS")
+	s.put("trouble", `case "$*" in *urbd-state=*) : >`+s.dir+`/trouble; touch `+s.dir+`/waits; until [ -e `+s.dir+`/goes ]; do sleep 0.05; done;; esac`)
+	s.sh("(urbdadm rollback r0 clean --yes >said 2>&1 || :; touch ended) >/dev/null 2>&1 </dev/null & until [ -e waits -o -e ended ]; do sleep 0.05; done")
+	s.write(0, noise(2, block))
+	want := s.content()
+	s.sh("touch goes; until [ -e ended ]; do sleep 0.05; done; cat said", "before-rollback-1 may lack writes", "Nothing was changed")
+	s.expectVolume(want)
+}
+
+func TestDamageIsNotedByWhoeverMeetsIt(t *testing.T) {
+	needLongRun(t)
+	for _, command := range []string{"snapshot r0 next", "backup r0 --prune"} {
+		t.Run(strings.Fields(command)[0], func(t *testing.T) {
+			s := newSite(t)
+			s.write(0, noise(1, block))
+			s.sh("urbdadm snapshot r0 first --to $PLACE $KEYS; rm repo/index/*; ! urbdadm " + command)
+			s.sh("urbdadm backup r0 --list | tee list; ! grep whole list", "damaged")
+		})
+	}
+}
+
+// Another cluster has sent the newest state. The advice has to be a command that exists.
+func TestSnapshotNamesTheForcedBackup(t *testing.T) {
+	needLongRun(t)
+	s := newSite(t)
+	check(t, os.CopyFS(s.dir+"/old", os.DirFS("testdata/0.6")))
+	const snapshot = "urbdadm snapshot r0 next --to restic:old $KEYS"
+	said := s.exits(1, "mkdir old/locks; "+snapshot, "Only a backup takes --force")
+	_, advice, _ := strings.Cut(said, "follow the states there, run '")
+	advice, _, _ = strings.Cut(advice, "'")
+	s.sh(advice + " $KEYS; " + snapshot)
+}

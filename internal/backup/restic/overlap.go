@@ -1,0 +1,64 @@
+package restic
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+)
+
+// This file has the sender whose restic has lost its lock. That happens when a machine stands still for half an hour, or when its
+// clock is wrong by as much. A pruning then removes packs that the paused restic has written or relies on, and that restic goes
+// on to store an index and a snapshot which name them.
+
+// lockLifetime is the age from which restic takes a lock for stale.
+const lockLifetime = 30 * time.Minute
+
+// A moment is a time at which the repository was known not to have been pruned beside a Writer.
+type moment struct {
+	time time.Time
+	turn int64 // That of the settings.
+}
+
+func momentOf(c *catalog) moment { return moment{time.Now(), c.settingsTurn} }
+
+// isLongAgo reports whether a lock from then may have become stale. Only the wall clock counts the time in which a machine sleeps.
+func (m moment) isLongAgo() bool {
+	return max(time.Since(m.time), time.Since(m.time.Round(0)).Abs()) > lockLifetime-5*time.Minute
+}
+
+// mayBePrunedSince goes by the settings, which urbd stores again before each pruning, and by the time for those of other programs.
+func (c *catalog) mayBePrunedSince(m moment) bool { return c.settingsTurn != m.turn || m.isLongAgo() }
+
+// checkUnpruned has restic check the repository if a pruning may have run beside w. If that has lost anything, all that w has stored
+// is taken out again, and the index is made anew, because later backups would otherwise rely on the lost packs.
+func (w *Writer) checkUnpruned(ctx context.Context) error {
+	r, c := w.repository, w.catalog
+	if !c.mayBePrunedSince(w.since) {
+		return nil
+	}
+	// The pruning may still be running. A lock whose restic has died ends within its lifetime.
+	patiently := func(args ...string) error {
+		return r.do(ctx, &run{args: args, lockPatience: lockLifetime + time.Minute})
+	}
+	checked := momentOf(c)
+	err := patiently("check", "--quiet", "--with-cache")
+	if err == nil {
+		w.since = checked
+		w.catalog, err = r.readCatalog(ctx) // The check may have taken long.
+	}
+	if !errors.Is(err, errFaulty) {
+		return err
+	}
+	err = patiently("rebuild-index", "--quiet")
+	if ids := c.snapshotsOf(w.keys); err == nil && len(ids) > 0 {
+		err = patiently(append([]string{"forget", "--quiet"}, ids...)...)
+	}
+	if err == nil {
+		err = r.check(ctx, c)
+	}
+	if err != nil {
+		return fmt.Errorf("the repository has lost data while the new state was stored: %w", err)
+	}
+	return errors.New("the repository was pruned while this backup stood still, so the new state is not kept. Repeat the command")
+}
