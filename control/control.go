@@ -49,6 +49,9 @@ func (c *Control) listening(s *netlink.Server, err error) error {
 	}
 	c.server = s
 	c.backend.Subscribe(c.publish)
+	if backend, ok := c.backend.(hinter); ok {
+		backend.SubscribeToHints(c.hint)
+	}
 	return nil
 }
 
@@ -146,6 +149,7 @@ func (q *request) run(h handler) (Result, error) {
 	// The note of a promoter needs the rights of a change, and must neither wait for one nor hold one up.
 	if q.m.Command.Kind() == genl.KindChange && q.m.Command != genl.CmdTellService {
 		defer q.lock(name)()
+		defer q.hint(name)
 	}
 	if r := q.find(name); !r.Succeeded() {
 		return r, nil

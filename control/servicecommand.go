@@ -12,7 +12,22 @@ type serviceTeller interface {
 	TellService(resource string, note jsontext.Value) Result
 }
 
-// tellService answers CmdTellService.
+// hinter is a Backend that tells when the facts of a resource may have changed, which no Event does.
+type hinter interface {
+	SubscribeToHints(hint func(resource string))
+}
+
+// hint wakes the promoter of a resource, if it has one.
+func (c *Control) hint(resource string) {
+	if c.server == nil || c.ended.Load() {
+		return
+	}
+	if err := c.server.Hint(resource); err != nil && c.lost != nil {
+		c.lost(err)
+	}
+}
+
+// tellService answers CmdTellService. It needs only the name of the resource, which spares an idle engine a snapshot.
 func (q *request) tellService() Result {
 	backend, ok := q.backend.(serviceTeller)
 	if !ok {
@@ -27,5 +42,5 @@ func (q *request) tellService() Result {
 	if err != nil || len(note) > genl.MaxServiceNote {
 		return Fail(genl.ErrInvalidRequest, "the note of the service is no JSON, or has more than %d bytes", genl.MaxServiceNote)
 	}
-	return backend.TellService(q.res.Name, note)
+	return backend.TellService(q.id.ResourceName, note)
 }

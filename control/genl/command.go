@@ -63,6 +63,8 @@ const (
 
 	CmdTellService Command = 134 // urbd's own: sends the note of a promoter to the peers
 	CmdChecksums   Command = 135 // urbd's own: adds, forgets or removes the checksums of a disk
+
+	CmdHint Command = 136 // urbd's own: the options or the facts of a resource may have changed, so its promoter has to look
 )
 
 // Need says what the context of a request must name.
@@ -143,12 +145,13 @@ var commands = [...]commandInfo{
 	CmdGetPaths:          {"GET_PATHS", KindDump, NeedNothing},
 	CmdGetLatencies:      {"GET_LATENCIES", KindDump, NeedNothing},
 	CmdGetFacts:          {"GET_FACTS", KindDump, NeedNothing},
-	CmdTellService:       {"TELL_SERVICE", KindChange, NeedResource},
+	CmdTellService:       {"TELL_SERVICE", KindChange, NeedNothing},
 	CmdScrub:             {"SCRUB", KindChange, NeedResource},
 	CmdGetScrubs:         {"GET_SCRUBS", KindQuery, NeedResource},
 	CmdConfirmPrimary:    {"CONFIRM_PRIMARY", KindDump, NeedNothing},
 	CmdRestore:           {"RESTORE", KindChange, NeedResource},
 	CmdChecksums:         {"CHECKSUMS", KindChange, NeedMinor},
+	CmdHint:              {"HINT", KindNote, NeedNothing},
 }
 
 func (c Command) info() commandInfo {

@@ -9,3 +9,6 @@ func (*ServiceParms) nest() Nest { return NestServiceParms }
 
 // MaxServiceNote is the length of the longest note of a service, in bytes.
 const MaxServiceNote = 3800
+
+// HintGroup is the multicast group of CmdHint. Listeners of DRBD's events are not in it.
+const HintGroup = 2

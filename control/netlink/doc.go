@@ -5,6 +5,7 @@
 //	  any port id  --- request, unicast -----------> genl.Port --> Handler
 //	               <-- reply | error | dump, DONE --
 //	  genl.Group   <-- events, multicast, numbered --
+//	  genl.HintGroup <-- hints for promoters -------
 //
 // A process cannot register a generic-netlink family, but it can bind a port id
 // of the USERSOCK protocol, one per network namespace. What a family would give

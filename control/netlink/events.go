@@ -20,6 +20,9 @@ type Event struct {
 // Join subscribes to events. It needs CAP_NET_ADMIN.
 func (c *Client) Join() error { return c.sock.join(genl.Group) }
 
+// JoinHints subscribes to genl.CmdHint, which Receive returns as an event without a number. Release 0.5 sends none.
+func (c *Client) JoinHints() error { return c.sock.join(genl.HintGroup) }
+
 // Receive returns the next event and waits for it, at most for timeout if that is
 // not 0: os.ErrDeadlineExceeded. ErrOverrun: some events are lost, the stream goes
 // on. ErrGone: the daemon ended and Watch has noticed.

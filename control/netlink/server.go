@@ -241,6 +241,13 @@ func (s *Server) Multicast(batch ...*genl.Message) error {
 	return first
 }
 
+// Hint sends genl.CmdHint about a resource. It does not block.
+func (s *Server) Hint(resource string) error {
+	m := genl.NewMessage(genl.CmdHint, genl.NoMinor, 0)
+	m.PutContext(genl.Named(resource))
+	return s.sock.multicast(genl.HintGroup, frame{typ: genl.FamilyID, payload: m.Append(nil)}.bytes())
+}
+
 // LastSeq is the number of the last multicast; a snapshot that is taken after
 // reading it includes everything up to there.
 func (s *Server) LastSeq() uint32 {

@@ -24,3 +24,13 @@ func (n *Node) ConfirmPrimary(name string) []control.Resource {
 	}
 	return []control.Resource{r.examine(nil)}
 }
+
+// SubscribeToHints has hint called whenever the facts of a resource may have changed without a command. hint must not block.
+func (n *Node) SubscribeToHints(hint func(resource string)) { n.hint.Store(&hint) }
+
+// hint wakes a promoter that rests. Whatever changes a fact that promoters read has to call it. It does not block.
+func (r *resource) hint() {
+	if hint := r.n.hint.Load(); hint != nil {
+		(*hint)(r.name())
+	}
+}

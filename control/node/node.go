@@ -98,7 +98,9 @@ type Node struct {
 	folderLooks  folderLooks
 
 	votesUnwritable atomic.Bool // The last look of watchVoteFolder has found that.
-	endFolderWatch  func()
+
+	hint           atomic.Pointer[func(resource string)] // See SubscribeToHints.
+	endFolderWatch func()
 
 	watchesNamespaces atomic.Bool // The goroutine of watchNamespaces runs.
 	hasSuccessor      atomic.Bool // ExpectSuccessor was called.

@@ -60,6 +60,7 @@ func (r *resource) onNote(from uint8, note []byte) {
 		var n unfinished.Note
 		if jsonform.Unmarshal(text, &n) == nil {
 			r.restores.Take(from, n)
+			r.hint()
 		}
 	}
 }

@@ -194,6 +194,7 @@ func (r *resource) changeRemovedBy(from, to string) (hasChanged bool) {
 	}
 	m.mu.Unlock()
 	if hasChanged {
+		r.hint()
 		r.spawn(func() {
 			m.storing.Lock()
 			defer m.storing.Unlock()

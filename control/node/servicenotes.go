@@ -12,8 +12,8 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file carries the notes of a service's promoters between the nodes. A promoter hands its note to its daemon once a
-// second, and the peers show it among their facts. The daemon does not look into a note.
+// This file carries the notes of a service's promoters between the nodes. A promoter hands its note to its daemon after each
+// change and every five seconds, and the peers show it among their facts. The daemon does not look into a note.
 
 const (
 	// noPromoter is the note for a node whose promoter is not heard.
@@ -54,12 +54,21 @@ func (n *Node) TellService(name string, note jsontext.Value) control.Result {
 func (r *resource) sendServiceNote(peer uint8, note jsontext.Value) {
 	ctx, cancel := context.WithTimeout(r.life, statusPatience)
 	defer cancel()
-	_ = r.sendNote(ctx, peer, topicService, note) // The next one follows in a second.
+	_ = r.sendNote(ctx, peer, topicService, note) // The promoter repeats it.
 }
 
 // onServiceNote runs on the engine's thread. A node without a promoter says so, or it would pass for one that has not told yet.
 func (r *resource) onServiceNote(from uint8, text []byte) {
-	if len(text) <= genl.MaxServiceNote && jsontext.Value(text).IsValid(jsonform.Options) && r.serviceNotes.take(from, string(text), time.Now()) {
+	if len(text) > genl.MaxServiceNote || !jsontext.Value(text).IsValid(jsonform.Options) {
+		return
+	}
+	now := time.Now()
+	isNews := r.serviceNotes.of(uint32(from), now) != string(text)
+	owesAnswer := r.serviceNotes.take(from, string(text), now)
+	if isNews {
+		r.hint()
+	}
+	if owesAnswer {
 		go r.sendServiceNote(from, jsontext.Value(noPromoter))
 	}
 }

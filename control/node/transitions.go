@@ -49,6 +49,7 @@ func (r *resource) onTransitions(list []replication.Transition, lost uint64) {
 		}
 	}
 	r.reconcileSoon()
+	r.hint()
 	r.n.publisher.changed(r.name())
 }
 

@@ -48,7 +48,8 @@ func natively(ctx context.Context, o options) error {
 
 // largeNatively runs the benchmarks of large volumes, resyncs, scrubs, dead nodes and many resources. What follows
 // "large/" in -run chooses among Attach, RandomWrites/memory, RandomWrites/disk, Checksums, Scattered, NewVolume, Idle,
-// SlowDisk, BesideWrites, Backup, View, Scrub, DeadNode, FailOver, FarCopy, SingleFault, Many and Witness.
+// SlowDisk, BesideWrites, BesideLightWork, Backup, View, Scrub, DeadNode, FailOver, IdleService, FarCopy, SingleFault, Many
+// and Witness.
 func largeNatively(ctx context.Context, o options) error {
 	which := cmp.Or(strings.TrimPrefix(o.run, large+"/"), ".")
 	test := func(pkg string, args ...string) *exec.Cmd {
@@ -66,8 +67,8 @@ func largeNatively(ctx context.Context, o options) error {
 	if which == "." || which == "DeadNode" {
 		steps = append(steps, bench("scripts/test/native/cluster", "DeadNode"))
 	}
-	if which == "." || which == "FailOver" {
-		steps = append(steps, bench("internal/service/e2e", "FailOver"))
+	if which == "." || which == "FailOver" || which == "IdleService" {
+		steps = append(steps, bench("internal/service/e2e", which))
 	}
 	if which == "." || which == "FarCopy" {
 		steps = append(steps, bench("internal/backup/farcopy/e2e", "FarCopy"))
@@ -82,6 +83,11 @@ func largeNatively(ctx context.Context, o options) error {
 		many := test("scripts/test/native/many", "-run=^TestMany$")
 		many.Env = append(os.Environ(), "URBD_MANY=1000")
 		steps = append(steps, many)
+	}
+	if last := gotool.Upgradable[0]; gotool.HasCommit(last) { // Some of them build that release.
+		if err := gotool.FetchModules(ctx, last); err != nil {
+			return err
+		}
 	}
 	for _, step := range steps {
 		if err := runAloud(step); err != nil {

@@ -74,7 +74,7 @@ var rules = []rule{
 	{dir: "internal", allow: []string{"internal/...", "replication/..."}},
 	{dir: "internal/cli/terminal", allow: []string{unix}},
 	{dir: "internal/proc/memory", allow: []string{unix}},
-	{dir: "internal/proc/systemd", allow: []string{"github.com/coreos/go-systemd/v22/dbus"}},
+	{dir: "internal/proc/systemd", allow: []string{"github.com/coreos/go-systemd/v22/dbus", "github.com/godbus/dbus/v5"}},
 	{dir: "internal/proc/umh", allow: []string{unix}},
 	{dir: "internal/remote", allow: []string{"internal/cli/..."}},
 	{dir: "internal/ondisk/votes", allow: []string{unix}},

@@ -275,34 +275,3 @@ func TestShortCut(t *testing.T) {
 	beta.Boot()
 	followAdviceToForce(t, beta)
 }
-
-// BenchmarkFailOver cuts the power of the node that has an idle service. It reports the longest times until the next
-// node begins to mount, and until it has the address.
-func BenchmarkFailOver(b *testing.B) {
-	all := withApp(b)
-	takenAt := all.WatchAddress(servicelab.Address)
-	all[0].Sh("urbdadm service db --mount /srv/db --address " + servicelab.Address + "/24 --unit app")
-	var toMount, toAddress time.Duration
-	for round := range 6 {
-		old, next := all[round%2], all[1-round%2]
-		all.AwaitWhole(db)
-		old.AwaitPhase(db, servicefile.Running)
-		cut, cutSinceBoot := time.Now(), servicefile.Now()
-		old.CutPower()
-		next.AwaitPhase(db, servicefile.Running)
-		var begun time.Duration // The stand-in for ublk is the first thing that the mount starts.
-		if _, err := fmt.Sscan(next.Sh("systemctl show --value -p InactiveExitTimestampMonotonic volume"), &begun); err != nil {
-			b.Fatal(err)
-		}
-		mount, address := begun*time.Microsecond-cutSinceBoot, takenAt().Sub(cut)
-		b.Logf("the mount begins after %.2f s, and the address is there after %.2f s", mount.Seconds(), address.Seconds())
-		toMount, toAddress = max(toMount, mount), max(toAddress, address)
-		old.Boot()
-	}
-	b.ReportMetric(0, "ns/op")
-	b.ReportMetric(toMount.Seconds(), "s-to-mount")
-	b.ReportMetric(toAddress.Seconds(), "s-to-address")
-	if toMount > 3*time.Second || toAddress > 5*time.Second {
-		b.Errorf("the limits are 3 seconds until the mount, and 5 until the address")
-	}
-}

@@ -24,10 +24,14 @@ func (w *watch) runChecks(ctx context.Context) {
 		begun := servicefile.Now()
 		failure := runCheck(ctx, w.service.CheckCommand, rules.CheckPatience)
 		w.mu.Lock()
+		last, wasChecked := w.check, w.isChecked
 		if failure == "" || w.excusedAt < begun {
 			w.check = checks.Note(servicefile.Now(), failure)
 		}
 		w.isChecked = w.isChecked || failure == ""
+		if w.check != last || w.isChecked != wasChecked {
+			w.changed()
+		}
 		w.mu.Unlock()
 		if pause.For(ctx, checks.Pause()) != nil {
 			return

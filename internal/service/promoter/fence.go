@@ -12,8 +12,8 @@ import (
 
 	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/filelock"
-	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/internal/proc/systemd"
+	"github.com/urbd/urbd/internal/service/promoter/changes"
 	"github.com/urbd/urbd/internal/service/promoter/members"
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
@@ -82,10 +82,15 @@ func Fence(ctx context.Context, resource string, s *servicefile.Service) (set me
 // fencePeriod is how soon a unit is noticed that a package or an administrator has tied to the service.
 const fencePeriod = 5 * time.Second
 
-// keepFences renews the fences until ctx ends, and sends what it cannot see to after each round.
-func keepFences(ctx context.Context, resource string, log zerolog.Logger, doubts chan<- string) {
+// keepFences renews the fences after each change on the node, until ctx ends. It sends what it cannot see to after each round.
+func keepFences(ctx context.Context, resource string, events *changes.Listener, log zerolog.Logger, doubts chan<- string) {
 	for {
+		files, unlisted := surveyedFiles(ctx)
+		events.Follow(append(files, permitPath(resource), leavingPath(resource))...)
 		found, err := renewFences(ctx, resource, log)
+		if err != nil || unlisted != nil {
+			events.Wake()
+		}
 		if err != nil {
 			log.Warn().Err(err).Msg("the units of the service could not be checked")
 			found = append(found, "its units could not be checked: "+err.Error())
@@ -94,7 +99,7 @@ func keepFences(ctx context.Context, resource string, log zerolog.Logger, doubts
 		case doubts <- strings.Join(found, ". "):
 		case <-ctx.Done():
 		}
-		if pause.For(ctx, fencePeriod) != nil {
+		if events.Await(ctx, fencePeriod, nil) != nil {
 			return
 		}
 	}

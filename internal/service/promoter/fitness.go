@@ -22,7 +22,8 @@ import (
 )
 
 // This file says whether a node could run a service. "urbdadm service" and "urbdadm move" ask that before they act, and
-// each promoter asks it every few seconds.
+// each promoter asks it after each change on its node. So a check that reads a file names it in Fitness.files, and a check
+// whose answer can change without any event goes through Fitness.poll.
 
 // Fitness is the result of a look at a node.
 type Fitness struct {
@@ -31,6 +32,29 @@ type Fitness struct {
 	// service that might run is better than none.
 	BarsStart bool
 	Remarks   []string // What the plan of a set-up tells.
+
+	files      []string    // The result depends on these, as changes.Listener.Follow takes them.
+	hasChanged func() bool // It repeats the checks that no event announces, and is nil if there are none.
+}
+
+// poll runs a check whose answer can change without an event, and keeps it for hasChanged.
+func (f *Fitness) poll(check func(*Fitness)) {
+	var first Fitness
+	check(&first)
+	f.Refusals, f.Remarks = append(f.Refusals, first.Refusals...), append(f.Remarks, first.Remarks...)
+	f.BarsStart = f.BarsStart || first.BarsStart
+	others := f.hasChanged
+	f.hasChanged = func() bool {
+		var again Fitness
+		check(&again)
+		return !slices.Equal(again.Refusals, first.Refusals) || others != nil && others()
+	}
+}
+
+// lacks is isMissing for a file on which the result depends.
+func (f *Fitness) lacks(path string) bool {
+	f.files = append(f.files, path)
+	return isMissing(path)
 }
 
 func (f *Fitness) object(format string, args ...any) {
@@ -82,7 +106,9 @@ func CheckNode(ctx context.Context, r *control.Resource, s *servicefile.Service,
 }
 
 func (f *Fitness) checkOtherServices(name string, want *servicefile.Service) {
+	f.files = append(f.files, servicefile.Dir+"/*")
 	for _, other := range servicefile.Resources() {
+		f.files = append(f.files, withTarget(servicefile.Path(other))...)
 		theirs, _ := servicefile.Read(other)
 		if other == name || theirs == nil {
 			continue
@@ -113,11 +139,11 @@ func (f *Fitness) checkMount(ctx context.Context, r *control.Resource, m service
 		f.bar("%s has no volume %d for %s. Name a volume that it has, as in --mount %d:%[3]s", r.Name, m.Volume, m.Dir, r.Devices[0].Volume)
 		return nil
 	}
-	if _, err := os.Lstat(Device(d)); err != nil && d.Stats.Socket != "" {
+	if d.Stats.Socket != "" && f.lacks(Device(d)) {
 		f.object("volume %d is an NBD socket, and --mount needs a block device. Use a kernel with ublk: 'urbdadm doctor' says more", m.Volume)
 	}
 	if m.KeyFile != "" {
-		f.checkKey(ctx, r.Name, m, d)
+		f.poll(func(f *Fitness) { f.checkKey(ctx, r.Name, m, d) }) // A peer may change the keys on the disk.
 	}
 	unit, err := systemd.Properties(ctx, MountUnit(m.Dir))
 	if err != nil {
@@ -125,6 +151,7 @@ func (f *Fitness) checkMount(ctx context.Context, r *control.Resource, m service
 	}
 	file, _ := unit["FragmentPath"].(string)
 	isMounted := unit["ActiveState"] == "active"
+	f.files = append(f.files, withTarget(fstab)...)
 	switch {
 	case file != "" && !OwnsFile(r.Name, file):
 		f.bar("%s is mounted by /etc/fstab or by a unit of its own (%s). Remove that entry, and run 'systemctl daemon-reload'", m.Dir, file)
@@ -136,6 +163,7 @@ func (f *Fitness) checkMount(ctx context.Context, r *control.Resource, m service
 	if isMounted { // A look at the folder would be one at the volume, and could hang or keep it busy.
 		return nil
 	}
+	f.files = append(f.files, m.Dir)
 	if real, err := resolve(m.Dir); err != nil {
 		f.bar("%v. Choose another folder", err)
 	} else if real != m.Dir {
@@ -169,8 +197,10 @@ func hasEntries(dir string) (bool, error) {
 	return len(names) > 0, nil
 }
 
+const fstab = "/etc/fstab"
+
 func isInFstab(dir string) bool {
-	text, _ := os.ReadFile("/etc/fstab") // Without the file there is no entry.
+	text, _ := os.ReadFile(fstab) // Without the file there is no entry.
 	for line := range strings.Lines(string(text)) {
 		fields := strings.Fields(line)
 		if len(fields) > 1 && !strings.HasPrefix(fields[0], "#") && filepath.Clean(strings.ReplaceAll(fields[1], `\040`, " ")) == dir {
@@ -190,7 +220,7 @@ func (f *Fitness) checkUnit(ctx context.Context, s *servicefile.Service, name st
 		f.bar("the unit %s is %s. %s", name, unit["LoadState"], install)
 		return nil
 	}
-	if file, _ := unit["FragmentPath"].(string); file != "" && isMissing(file) { // systemd notices that at its next reload.
+	if file, _ := unit["FragmentPath"].(string); file != "" && f.lacks(file) { // systemd notices that at its next reload.
 		f.object("the file %s of the unit %s is gone. %s", file, name, install)
 	}
 	var needed []string
@@ -224,12 +254,12 @@ func (f *Fitness) checkProgram(ctx context.Context, s *servicefile.Service, name
 	for _, c := range commands {
 		path, _ := c[0].(string)
 		mayFail, _ := c[2].(bool)
-		if !mayFail && len(binds)+len(readOnlyBinds) == 0 && isOfAPackage(path, s) && isMissing(path) {
+		if !mayFail && len(binds)+len(readOnlyBinds) == 0 && isOfAPackage(path, s) && f.lacks(path) {
 			f.object("the program %s of %s is missing. Install it on each node that may run the service", path, name)
 		}
 	}
-	if account, _ := unit["User"].(string); account != "" && unit["DynamicUser"] != true && isUnknownUser(ctx, account) {
-		f.object("the user %s of %s does not exist. Add it, with the same id as on the other nodes", account, name)
+	if account, _ := unit["User"].(string); account != "" && unit["DynamicUser"] != true {
+		f.checkUser(ctx, account, name)
 	}
 }
 
@@ -246,14 +276,19 @@ func isMissing(path string) bool {
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-func isUnknownUser(ctx context.Context, name string) bool {
-	if _, err := strconv.Atoi(name); err == nil {
-		return false
+func (f *Fitness) checkUser(ctx context.Context, account, unit string) {
+	if _, err := strconv.Atoi(account); err == nil {
+		return
 	}
-	if _, err := user.Lookup(name); err == nil {
-		return false
+	f.files = append(f.files, withTarget("/etc/passwd")...)
+	if _, err := user.Lookup(account); err == nil {
+		return
 	}
-	const notFound = 2 // Package user reads only /etc/passwd, and getent also asks a directory.
-	failed, ok := errors.AsType[*exec.ExitError](exec.CommandContext(ctx, "getent", "passwd", "--", name).Run())
-	return ok && failed.ExitCode() == notFound
+	f.poll(func(f *Fitness) {
+		const notFound = 2 // Package user reads only /etc/passwd, and getent also asks a directory.
+		failed, ok := errors.AsType[*exec.ExitError](exec.CommandContext(ctx, "getent", "passwd", "--", account).Run())
+		if ok && failed.ExitCode() == notFound {
+			f.object("the user %s of %s does not exist. Add it, with the same id as on the other nodes", account, unit)
+		}
+	})
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -15,11 +16,12 @@ import (
 	"github.com/urbd/urbd/internal/filelock"
 	"github.com/urbd/urbd/internal/proc/program"
 	"github.com/urbd/urbd/internal/service/floating"
+	"github.com/urbd/urbd/internal/service/promoter/changes"
 	"github.com/urbd/urbd/internal/service/promoter/rules"
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
-// period is the pause between two steps. It has to be well below half a lease.
+// period is the pause between two steps, unless the promoter rests. It has to be well below half a lease.
 const period = 150 * time.Millisecond
 
 type promoter struct {
@@ -33,6 +35,11 @@ type promoter struct {
 	standing   *standing
 	addresses  []*floating.Address // They are known while this node has them.
 	isQuitting bool
+
+	node      *changes.Watcher
+	events    *changes.Listener // It wakes the loop.
+	stirredAt atomic.Int64      // When the daemon has last had news, as a time.Duration.
+	doubts    chan string       // The results of the rounds over the fences.
 
 	done      chan error // It is nil while no job is under way.
 	cancelJob context.CancelFunc
@@ -64,31 +71,27 @@ func Run(quit context.Context, resource, setup string, log zerolog.Logger) error
 		return err
 	}
 	defer lock.Close()
-	p := &promoter{resource: resource, setup: setup, log: log, service: s}
-	p.resume()
-	p.standing = newStanding(resource, p.machine.Phase != rules.Standby, log)
-	defer p.standing.close()
-	doubts := make(chan string)
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	go keepFences(ctx, resource, log, doubts)
+	p := &promoter{resource: resource, setup: setup, log: log, service: s, node: changes.Watch(ctx, log), doubts: make(chan string)}
+	p.events = p.node.Listen(ctx)
+	p.stir()
+	p.resume()
+	p.standing = newStanding(resource, p.machine.Phase != rules.Standby, p.node.Listen(ctx), p.stir, log)
+	defer p.standing.close()
+	go p.standing.keepChecking(ctx)
+	go keepFences(ctx, resource, p.node.Listen(ctx), log, p.doubts)
+	go listenToDaemon(ctx, resource, p.stir)
 	restarts := make(chan bool, 1)
 	context.AfterFunc(quit, func() { restarts <- isRestarting(resource) })
-	for ticks := time.Tick(period); ; {
-		p.step()
+	for {
+		steppedAt := servicefile.Now()
+		rest := p.step()
 		if p.isQuitting && p.machine.Phase == rules.Standby && p.done == nil {
 			return servicefile.RemoveStatus(resource)
 		}
-		select {
-		case <-ticks:
-		case p.unfenced = <-doubts:
-		case err := <-p.done:
-			p.finish(err)
-		case isRestart := <-restarts:
-			if isRestart {
-				return nil
-			}
-			p.isQuitting = true
+		if isRestart := p.sleep(steppedAt, rest, restarts); isRestart {
+			return nil
 		}
 	}
 }
@@ -131,14 +134,15 @@ func (p *promoter) resume() {
 	}
 }
 
-func (p *promoter) step() {
+// step returns how long the promoter may rest.
+func (p *promoter) step() time.Duration {
 	p.readService()
+	move := servicefile.ReadMove(p.resource)
 	askedAt := servicefile.Now()
 	r, err := p.daemon.look(p.resource)
 	obstacle := p.obstacle(r, err)
 	s := p.service
-	p.standing.check(r, s, p.machine.Phase)
-	f := rules.Facts{Wish: p.wish(), HasAddresses: len(s.Addresses) > 0, HasMounts: len(s.Mounts) > 0,
+	f := rules.Facts{Wish: p.wish(move), HasAddresses: len(s.Addresses) > 0, HasMounts: len(s.Mounts) > 0,
 		StopTimeout: s.StopTimeout(), RebootIfStuck: s.RebootIfStuck, Condition: p.watch.condition()}
 	if r != nil {
 		f.Resource = factsOf(r, askedAt)
@@ -147,18 +151,25 @@ func (p *promoter) step() {
 			f.Wish = rules.Leave
 		}
 	}
+	f.IsSettled = p.isSettled() && move == nil && p.fileErr == nil // A move ends by itself, and so may an error.
 	f.Now = servicefile.Now()
 	d := p.machine.Step(&f)
 	if err := p.tendAddresses(&d, f.Now); err != nil {
 		p.machine.Fail(f.Now, err.Error())
+		d.Rest = 0
 	}
 	p.act(&d, r)
 	p.keepWatch()
 	if r == nil || !f.Resource.HasQuorum || f.HasAddresses && !p.machine.HasAddress(f.Now) {
 		p.watch.excuse()
 	}
+	if p.machine.Phase != p.phase {
+		p.stir()
+	}
+	p.standing.show(r, s, p.machine.Phase, !p.isSettled())
 	p.keepStanding(r, obstacle)
 	p.report(obstacle)
+	return d.Rest
 }
 
 // readService takes up changes of the service's file. While the service is here its parts stay those that were started.
@@ -175,8 +186,8 @@ func (p *promoter) readService() {
 	}
 }
 
-func (p *promoter) wish() rules.Wish {
-	switch move := servicefile.ReadMove(p.resource); {
+func (p *promoter) wish(move *servicefile.Move) rules.Wish {
+	switch {
 	case p.isQuitting || p.service.Mode == servicefile.Stopped:
 		return rules.Leave
 	case p.service.Mode == servicefile.Paused:
@@ -256,7 +267,7 @@ func (p *promoter) keepWatch() {
 		p.watch = nil
 	}
 	if isRunning && p.watch == nil {
-		p.watch = startWatch(p.resource, p.service, p.isInherited)
+		p.watch = startWatch(p.resource, p.service, p.isInherited, p.node, p.events.Wake)
 	}
 	p.isInherited = p.isInherited && p.machine.Phase == rules.Running
 }
@@ -292,10 +303,13 @@ func (p *promoter) report(obstacle string) {
 	if s.Stuck != "" && s.Stuck != p.status.Stuck {
 		p.log.Error().Str("why", s.Stuck).Msg("the service does not stop")
 	}
-	if s == p.status && now-s.At < servicefile.StatusPeriod {
-		return
+	if s != p.status || isNewBeat(s.At, now) {
+		p.writeStatus(s)
 	}
-	s.At = now
+}
+
+func (p *promoter) writeStatus(s servicefile.Status) {
+	s.At = servicefile.Now()
 	p.status = s
 	if err := servicefile.WriteStatus(p.resource, &s); err != nil {
 		p.log.Warn().Err(err).Msg("health will not know of the service")

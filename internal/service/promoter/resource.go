@@ -21,19 +21,45 @@ const lookPatience = 2 * time.Second
 // daemon is the promoter's way to the daemon. It outlasts upgrades and crashes.
 type daemon struct{ client *netlink.Client }
 
-// look returns the resource as it is now. The error says why it cannot be used.
-func (d *daemon) look(name string) (r *control.Resource, err error) {
+// ask puts one question to the daemon, and waits at most lookPatience for the answer.
+func (d *daemon) ask(question func(*netlink.Client) error) (err error) {
 	if d.client == nil {
 		if d.client, err = netlink.Dial(); err != nil {
-			return nil, fmt.Errorf("the daemon does not answer: %w", err)
+			return err
 		}
 	}
 	limit := time.AfterFunc(lookPatience, d.client.Interrupt)
-	t, err := client.ConfirmPrimary(d.client, name)
-	if !limit.Stop() || err != nil {
+	if err = question(d.client); !limit.Stop() || err != nil {
+		d.hangUp()
+	}
+	return err
+}
+
+func (d *daemon) hangUp() {
+	if d.client != nil {
 		d.client.Close()
 		d.client = nil
 	}
+}
+
+// tell hands the daemon a note for the peers.
+func (d *daemon) tell(resource, note string) error {
+	m := genl.NewMessage(genl.CmdTellService, genl.NoMinor, 0)
+	m.PutContext(genl.Named(resource))
+	m.Put(&genl.ServiceParms{Note: note})
+	return d.ask(func(c *netlink.Client) error {
+		_, err := c.Do(m)
+		return err
+	})
+}
+
+// look returns the resource as it is now. The error says why it cannot be used.
+func (d *daemon) look(name string) (*control.Resource, error) {
+	var t *client.Tree
+	err := d.ask(func(c *netlink.Client) (err error) {
+		t, err = client.ConfirmPrimary(c, name)
+		return err
+	})
 	switch {
 	case release.IsRefusal(err):
 		return nil, err
@@ -58,11 +84,8 @@ var errNotUp = errors.New("is not up")
 // Look returns a resource as a promoter would see it.
 func Look(name string) (*control.Resource, error) {
 	var d daemon
-	r, err := d.look(name)
-	if d.client != nil {
-		d.client.Close()
-	}
-	return r, err
+	defer d.hangUp()
+	return d.look(name)
 }
 
 // IsCandidate reports whether a service may run on this node.

@@ -7,20 +7,21 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rs/zerolog"
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
-	"github.com/urbd/urbd/control/netlink"
+	"github.com/urbd/urbd/internal/service/promoter/changes"
 	"github.com/urbd/urbd/internal/service/promoter/rules"
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
 const (
-	checkPeriod = 2 * time.Second // How often a promoter repeats CheckNode.
-	notePeriod  = time.Second     // How often it repeats its note.
+	checkPeriod = 2 * time.Second // How often a promoter repeats CheckNode while its node changes.
+	notePeriod  = time.Second     // How often it repeats its note while the daemon has news, such as a new connection.
 	// firstCheckPatience is how long a start waits for the result of the first check.
 	firstCheckPatience = 5 * time.Second
 	// lastWordPatience is how long a promoter that ends waits for its history to be stored, and for its last note.
@@ -31,12 +32,11 @@ const (
 // standing is what a promoter knows and tells beside its work: whether its node could run the service, and the service's
 // history. All of its I/O is done beside the loop.
 type standing struct {
-	since     time.Duration
-	fitness   *Fitness      // It is nil until the first check has ended.
-	checked   chan *Fitness // It is nil while no check is under way.
-	checkedAt time.Duration
-	checkedIn rules.Phase
-	isStale   bool // The phase has changed during the check, so that a mount may have been taken for a foreign one.
+	since   time.Duration
+	fitness *Fitness // It is nil until the first check has ended.
+	toCheck atomic.Pointer[subject]
+	events  *changes.Listener // It wakes keepChecking.
+	checked chan verdict
 
 	chronicle chronicle
 	stored    servicefile.History
@@ -48,14 +48,30 @@ type standing struct {
 	workers sync.WaitGroup
 }
 
-func newStanding(resource string, hasService bool, log zerolog.Logger) *standing {
+// A subject is what the loop has last seen of the things that CheckNode needs.
+type subject struct {
+	resource *control.Resource // It is nil while the daemon does not answer.
+	service  *servicefile.Service
+	phase    rules.Phase
+	turn     int // It counts the changes of the phase.
+}
+
+// A verdict is the result of a check that began in some turn.
+type verdict struct {
+	fitness *Fitness
+	turn    int
+}
+
+// newStanding calls stir when the daemon has not taken a note.
+func newStanding(resource string, hasService bool, events *changes.Listener, stir func(), log zerolog.Logger) *standing {
 	h, err := servicefile.ReadHistory(resource)
 	if err != nil {
 		log.Warn().Err(err).Msg("the history of the service begins anew, with what the other nodes tell")
 	}
 	node, _ := os.Hostname() // The system call does not fail.
 	s := &standing{since: servicefile.Now(), chronicle: resumeChronicle(node, h, hasService, time.Now()), stored: h,
-		toStore: make(chan servicefile.History, 1), toTell: make(chan string, 1)}
+		toStore: make(chan servicefile.History, 1), toTell: make(chan string, 1), events: events, checked: make(chan verdict)}
+	s.toCheck.Store(&subject{})
 	s.workers.Go(func() {
 		for h := range s.toStore {
 			if err := servicefile.WriteHistory(resource, h); err != nil {
@@ -64,25 +80,21 @@ func newStanding(resource string, hasService bool, log zerolog.Logger) *standing
 		}
 	})
 	s.workers.Go(func() {
+		var d daemon
+		defer d.hangUp()
 		for note := range s.toTell {
-			tell(resource, note)
+			if d.tell(resource, note) != nil { // The peers count on this node no longer, and are right.
+				stir()
+			}
 		}
 	})
 	return s
 }
 
-// tell hands a note to the daemon. If that fails, the peers count on this node no longer, and are right.
-func tell(resource, note string) {
-	daemon, err := netlink.Dial()
-	if err != nil {
-		return
-	}
-	defer daemon.Close()
-	defer time.AfterFunc(lookPatience, daemon.Interrupt).Stop()
-	m := genl.NewMessage(genl.CmdTellService, genl.NoMinor, 0)
-	m.PutContext(genl.Named(resource))
-	m.Put(&genl.ServiceParms{Note: note})
-	_, _ = daemon.Do(m)
+// tell has a note sent to the peers.
+func (s *standing) tell(note string) {
+	s.note, s.notedAt = note, servicefile.Now()
+	replace(s.toTell, note)
 }
 
 // replace puts a value into a channel that has room for one, in the place of one that was not taken yet.
@@ -106,25 +118,48 @@ func (s *standing) close() {
 	}
 }
 
-// check takes the result of the last CheckNode, and begins the next one when it is due. r may be nil.
-func (s *standing) check(r *control.Resource, service *servicefile.Service, phase rules.Phase) {
-	s.isStale = s.isStale || phase != s.checkedIn
-	select {
-	case f := <-s.checked:
-		if s.checked = nil; f != nil && !s.isStale {
-			s.fitness = f
-		}
-	default:
+// show gives keepChecking what the loop has seen. r may be nil. mayDiffer says that r may not be as it was.
+func (s *standing) show(r *control.Resource, service *servicefile.Service, phase rules.Phase, mayDiffer bool) {
+	last := s.toCheck.Load()
+	next := &subject{r, service, phase, last.turn}
+	if phase != last.phase {
+		next.turn++
 	}
-	if now := servicefile.Now(); r != nil && s.checked == nil && (s.checkedAt == 0 || now-s.checkedAt >= checkPeriod) {
-		result := make(chan *Fitness, 1)
-		s.checked, s.checkedAt, s.checkedIn, s.isStale = result, now, phase, false
-		go func() {
-			if f, err := CheckNode(context.Background(), r, service, phase != rules.Standby); err == nil {
-				result <- &f
+	s.toCheck.Store(next)
+	if mayDiffer || next.turn != last.turn || (r == nil) != (last.resource == nil) || !service.Equal(last.service) {
+		s.events.Wake()
+	}
+}
+
+// keepChecking repeats CheckNode whenever its answer may have changed, until ctx ends.
+func (s *standing) keepChecking(ctx context.Context) {
+	for ctx.Err() == nil {
+		in := s.toCheck.Load()
+		if in.resource == nil {
+			select {
+			case <-s.events.Woken():
+			case <-ctx.Done():
 			}
-			close(result) // While systemd does not answer, the last result holds.
-		}()
+			continue
+		}
+		f, err := CheckNode(ctx, in.resource, in.service, in.phase != rules.Standby)
+		if err != nil { // While systemd does not answer, the last result holds.
+			s.events.Wake()
+		} else {
+			select {
+			case s.checked <- verdict{&f, in.turn}:
+			case <-ctx.Done():
+			}
+		}
+		s.events.Follow(f.files...)
+		_ = s.events.Await(ctx, checkPeriod, f.hasChanged) // The loop ends with ctx.
+	}
+}
+
+// take drops the result of a check during which the phase has changed, because a mount may have been taken for a foreign one.
+func (s *standing) take(v verdict) {
+	if v.turn == s.toCheck.Load().turn {
+		s.fitness = v.fitness
 	}
 }
 
@@ -169,9 +204,9 @@ func (p *promoter) keepStanding(r *control.Resource, obstacle string) {
 	default:
 		note.IsReady = !p.isQuitting && s.fitness != nil && p.service.Mode == servicefile.Run && r != nil && IsCandidate(r, p.service)
 	}
-	if text, now := note.Encode(genl.MaxServiceNote), servicefile.Now(); text != s.note || now-s.notedAt >= notePeriod {
-		s.note, s.notedAt = text, now
-		replace(s.toTell, text)
+	text, now := note.Encode(genl.MaxServiceNote), servicefile.Now()
+	if text != s.note || isNewBeat(s.notedAt, now) || !p.isSettled() && now-s.notedAt >= notePeriod {
+		s.tell(text)
 	}
 }
 

@@ -36,9 +36,8 @@ func Survey(ctx context.Context, resource string, s *servicefile.Service) (set m
 			return known[name]
 		}
 		mentions := sync.OnceValue(func() map[string][]string {
-			path, _ := conn.GetManagerPropertyContext(ctx, "UnitPath") // It is printed as a list of JSON.
-			var dirs []string
-			failed = errors.Join(failed, jsonform.Unmarshal([]byte(path), &dirs))
+			dirs, err := unitFolders(ctx, conn)
+			failed = errors.Join(failed, err)
 			return pullsInFiles(dirs)
 		})
 		set = members.Find(members.Query{Named: s.Units, Mounts: mountUnits(s), Dependents: dependents, Earlier: fencedUnits(resource), Look: look,
@@ -46,6 +45,35 @@ func Survey(ctx context.Context, resource string, s *servicefile.Service) (set m
 		return failed
 	})
 	return set, err
+}
+
+// unitFolders returns the folders in which systemd looks for units.
+func unitFolders(ctx context.Context, conn *systemd.Conn) (dirs []string, err error) {
+	path, err := conn.GetManagerPropertyContext(ctx, "UnitPath")
+	if err == nil {
+		err = jsonform.Unmarshal([]byte(path), &dirs) // It is printed as a list of JSON.
+	}
+	return dirs, err
+}
+
+// surveyedFiles returns all files on which a Survey and the fences may depend, as changes.Listener.Follow takes them.
+// systemd reads the file of a unit that it has not loaded yet without any reload.
+func surveyedFiles(ctx context.Context) (paths []string, err error) {
+	var dirs []string
+	err = systemd.Ask(ctx, func(ctx context.Context, conn *systemd.Conn) (err error) {
+		dirs, err = unitFolders(ctx, conn)
+		return err
+	})
+	for _, dir := range append(dirs, unitDir) {
+		paths = append(paths, dir+"/*")
+		entries, _ := os.ReadDir(dir) // Most of these folders do not exist.
+		for _, e := range entries {
+			if e.IsDir() {
+				paths = append(paths, filepath.Join(dir, e.Name(), "*"))
+			}
+		}
+	}
+	return paths, err
 }
 
 // mountsFor returns the mount units of a service on which some paths lie.

@@ -2,6 +2,7 @@ package promoter
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -10,12 +11,14 @@ import (
 
 	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/internal/proc/systemd"
+	"github.com/urbd/urbd/internal/service/promoter/changes"
 	"github.com/urbd/urbd/internal/service/promoter/members"
 	"github.com/urbd/urbd/internal/service/promoter/rules"
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
-// watchPeriod is how often the units and the file systems are looked at.
+// watchPeriod is how often the units are looked at while they change, and the file systems all the time. No event tells
+// that a file system has shut down, or has made itself read-only after an error.
 const watchPeriod = time.Second
 
 // A watch finds out whether a service that has been started works. The units, the file systems and the check each have a
@@ -24,6 +27,7 @@ type watch struct {
 	resource string
 	service  *servicefile.Service
 	stop     context.CancelFunc
+	changed  func() // It is called when condition or awaitsCheck may have another answer.
 
 	mu                  sync.Mutex
 	units, files, check rules.Condition
@@ -32,11 +36,13 @@ type watch struct {
 }
 
 // startWatch begins to watch a service. isInherited is true if an earlier promoter has started it.
-func startWatch(resource string, s *servicefile.Service, isInherited bool) *watch {
+func startWatch(resource string, s *servicefile.Service, isInherited bool, node *changes.Watcher, changed func()) *watch {
 	ctx, cancel := context.WithCancel(context.Background())
-	w := &watch{resource: resource, service: s, stop: cancel, isChecked: s.CheckCommand == ""}
-	go w.watchUnits(ctx, isInherited)
-	go w.watchFileSystems(ctx)
+	w := &watch{resource: resource, service: s, stop: cancel, changed: changed, isChecked: s.CheckCommand == ""}
+	go w.watchUnits(ctx, node.Listen(ctx), isInherited)
+	if len(s.Mounts) > 0 {
+		go w.watchFileSystems(ctx)
+	}
 	if s.CheckCommand != "" {
 		go w.runChecks(ctx)
 	}
@@ -46,7 +52,10 @@ func startWatch(resource string, s *servicefile.Service, isInherited bool) *watc
 func (w *watch) set(part *rules.Condition, to rules.Condition) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	*part = to
+	if *part != to {
+		*part = to
+		w.changed()
+	}
 }
 
 // condition returns the gravest of what is known. w may be nil.
@@ -96,7 +105,7 @@ func (w *watch) watchFileSystems(ctx context.Context) {
 	}
 }
 
-func (w *watch) watchUnits(ctx context.Context, isInherited bool) {
+func (w *watch) watchUnits(ctx context.Context, events *changes.Listener, isInherited bool) {
 	var vital []*vitalUnit
 	for {
 		set, err := Survey(ctx, w.resource, w.service)
@@ -108,13 +117,26 @@ func (w *watch) watchUnits(ctx context.Context, isInherited bool) {
 			return
 		}
 	}
-	for ; ctx.Err() == nil; _ = pause.For(ctx, watchPeriod) {
-		if why, _ := firstEnded(ctx, mountUnits(w.service)); why != "" {
-			w.set(&w.units, rules.Condition{Failure: why, NeedsRestart: true})
-		} else if lookAtUnits(ctx, vital) == nil { // While systemd does not answer, nothing new is known.
-			w.set(&w.units, judgeUnits(ctx, vital))
+	for ; ctx.Err() == nil; _ = events.Await(ctx, watchPeriod, nil) {
+		c, err := w.judge(ctx, vital)
+		if err == nil { // While systemd does not answer, nothing new is known.
+			w.set(&w.units, c)
+		}
+		if err != nil || c != (rules.Condition{}) { // The rules about restarts go by the time.
+			events.Wake()
 		}
 	}
+}
+
+func (w *watch) judge(ctx context.Context, vital []*vitalUnit) (rules.Condition, error) {
+	mounts, err := systemd.States(ctx, mountUnits(w.service)...)
+	if i := slices.IndexFunc(mounts, HasEnded); i >= 0 {
+		return rules.Condition{Failure: explainEnd(ctx, mounts[i]), NeedsRestart: true}, nil
+	}
+	if err = errors.Join(err, lookAtUnits(ctx, vital)); err != nil {
+		return rules.Condition{}, err
+	}
+	return judgeUnits(ctx, vital), nil
 }
 
 // A vitalUnit is a member without which the service does not work.

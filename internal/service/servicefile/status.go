@@ -56,9 +56,9 @@ type Status struct {
 	Log string `json:"-"`
 }
 
-// A promoter writes its status once in each StatusPeriod. It counts as dead after statusLifetime.
+// A promoter writes its status after each change, and once in each StatusPeriod. It counts as dead after statusLifetime.
 const (
-	StatusPeriod   = time.Second
+	StatusPeriod   = 5 * time.Second
 	statusLifetime = 10 * time.Second
 )
 
@@ -75,7 +75,7 @@ var runFile = stored.Kind{IsIndented: true, Next: "Remove it. It is written agai
 // CheckRunFiles returns an error for each file of a resource's promoter that cannot be used. Such a file counts as missing.
 func CheckRunFiles(resource string) []error {
 	_, errStatus := read[Status](runFile, RunPath(resource, "status.json"))
-	_, errMove := read[Move](runFile, RunPath(resource, "move.json"))
+	_, errMove := read[Move](runFile, MovePath(resource))
 	return stored.Refusals(errStatus, errMove)
 }
 
@@ -123,9 +123,12 @@ type Move struct {
 	Why   string        `json:"why,omitempty"` // The reason for the history, unless an administrator has asked for the move.
 }
 
+// MovePath returns the file of a move.
+func MovePath(resource string) string { return RunPath(resource, "move.json") }
+
 // ReadMove returns the move that is under way, or nil.
 func ReadMove(resource string) *Move {
-	if m, _ := read[Move](runFile, RunPath(resource, "move.json")); m != nil && Now() < m.Until {
+	if m, _ := read[Move](runFile, MovePath(resource)); m != nil && Now() < m.Until {
 		return m
 	}
 	return nil
@@ -133,7 +136,7 @@ func ReadMove(resource string) *Move {
 
 // WriteMove replaces the move that is under way. With nil it ends that move.
 func WriteMove(resource string, m *Move) error {
-	path := RunPath(resource, "move.json")
+	path := MovePath(resource)
 	if m != nil {
 		return runFile.Write(path, m)
 	}

@@ -84,6 +84,10 @@ var jobs = []job{
 		commands: []string{"go test -count=1 -v -timeout 10m -run TestForced|TestSingleNode ./internal/service/e2e -way-back"},
 	},
 	{
+		name: "service-rests", about: "each kind of change reaches a promoter that rests",
+		commands: []string{"go test -count=1 -v -timeout 15m -run TestEventsEndARest ./internal/service/e2e -rests"},
+	},
+	{
 		name: "debian-units", about: "Debian's own units of nginx, Samba and the NFS server as a service; it downloads their packages",
 		commands: []string{"scripts/test/debian-units"},
 	},

@@ -14,6 +14,8 @@ type Facts struct {
 
 	Resource  *Resource // It is nil while the daemon does not answer, does not have the resource, or is taking it over.
 	Condition Condition
+
+	IsSettled bool // No fact has changed lately, and none is going to change without an event.
 }
 
 // Wish is what the administrator wants of this node.
@@ -75,4 +77,6 @@ type Decision struct {
 	Lifetime    time.Duration // If it is not 0, the addresses get this lifetime. It has whole seconds, as the kernel's has.
 	Announce    bool          // Tell the neighbours that the addresses are here.
 	DropAddress bool
+
+	Rest time.Duration // The next Step may wait so long, unless a fact changes. With 0 it is due as usual.
 }

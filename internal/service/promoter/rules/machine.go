@@ -63,6 +63,7 @@ type Machine struct {
 	forceAt   time.Duration // No forced demotion is asked for before then.
 
 	lastStep    time.Duration
+	resting     time.Duration // The rest that the last step has allowed.
 	since       time.Duration // When the start, the run or the stop began.
 	upSince     time.Duration // Since then the daemon has shown the resource, or 0.
 	quorumAt    time.Duration // When the daemon last showed quorum, or showed nothing.
@@ -86,8 +87,9 @@ func Resume(now time.Duration, phase Phase, hasAddresses bool) Machine {
 // HasAddress reports whether the addresses are on this node.
 func (m *Machine) HasAddress(now time.Duration) bool { return m.address.isValid(now) }
 
-// Step decides what is due. It has to be called several times a second, and after each Done.
+// Step decides what is due. It has to be called several times a second unless it allows a rest, and after each Done.
 func (m *Machine) Step(f *Facts) (d Decision) {
+	lastStep := m.lastStep
 	m.observe(f)
 	m.observeTurns(f)
 	if m.Phase == Standby {
@@ -104,15 +106,17 @@ func (m *Machine) Step(f *Facts) (d Decision) {
 	} else {
 		m.address.drop(&d)
 	}
+	m.resting = m.rest(f, lastStep)
+	d.Rest = m.resting
 	return d
 }
 
 // observe keeps the times from which the rules count.
 func (m *Machine) observe(f *Facts) {
 	r := f.Resource
-	// While the promoter stood still, another node may have been Primary for long enough to take the addresses.
-	hasStoodStill := f.Now-m.lastStep > AddressWait
-	if hasStoodStill || r != nil && (!r.IsPrimary || r.IsReplaced) {
+	hasStoodStill := f.Now-m.endRest(f) > AddressWait
+	// Since the last step, another node may have been Primary for long enough to take the addresses.
+	if f.Now-m.lastStep > AddressWait || r != nil && (!r.IsPrimary || r.IsReplaced) {
 		m.address.freeAt = 0
 	}
 	if r != nil && r.IsPrimary && !r.IsReplaced && m.address.freeAt == 0 {
