@@ -66,7 +66,7 @@ func (d *Device) idle() bool {
 
 // answered counts a request of the applications.
 func (w *pace) answered(c *Core, r *Request) {
-	pause := max(r.start-w.last, 0)
+	pause := min(max(r.start-w.last, 0), paceIdle)
 	w.last = c.now
 	if w.fixed {
 		return
@@ -76,8 +76,8 @@ func (w *pace) answered(c *Core, r *Request) {
 		return
 	}
 	serving := r.dev.serving()
-	w.courtesy.Answered(c.now-r.start, serving > 0 || w.since > r.start)
-	w.pause = min(pause, w.pause+(min(pause, paceIdle)-w.pause)/pauseGrows)
+	w.courtesy.Answered(c.now-r.start, pause, serving > 0 || w.since > r.start)
+	w.pause = min(pause, w.pause+(pause-w.pause)/pauseGrows)
 	c.mayProceed = c.mayProceed || w.held > 0 && (serving < w.courtesy.Allowed() || r.dev.fitsIntoPause())
 }
 

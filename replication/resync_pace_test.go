@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"math/rand/v2"
 	"testing"
 
 	"github.com/urbd/urbd/replication/internal/resource"
@@ -229,5 +230,34 @@ func TestResyncWaitsForDisk(t *testing.T) {
 	}
 	if most := int(r.n().net.MaxBuffers)*unit.BlockSize + rsRequest; asked == 0 || asked > most {
 		t.Errorf("%d bytes wait for the disk, at most %d have room", asked, most)
+	}
+}
+
+// An application makes 40 requests a second, at irregular times. The link carries a block in each 2 ms, which is ten
+// times as long as a request takes alone, or a fifth of what it takes on a slow disk.
+func TestPaceBesideLightWork(t *testing.T) {
+	const link, step, length int64 = 2e6, 200e3, 10e9
+	for _, alone := range []int64{200e3, 10e6} {
+		x := &thinker{rig: busySource(t, 64), each: link}
+		dice := rand.New(rand.NewPCG(1, 2))
+		start, next, undisturbed := x.now, x.now, int64(0)
+		for now := start; now < start+length; now += step {
+			x.pass(now)
+			switch {
+			case x.answer != 0 && now >= x.answer:
+				think := int64(dice.ExpFloat64() * float64(25e6-alone))
+				x.answer, next, undisturbed = 0, now+think, undisturbed+alone+think
+				k := x.last(wire.PData)
+				x.control(wire.Packet{Code: wire.PWriteAck, Sector: k.Sector, Size: 4096, BlockID: k.BlockID})
+				x.writes++
+			case x.answer == 0 && now >= next:
+				x.answer = x.linkFree() + alone
+				x.request(OpWrite, 1, rigSectors-8-unit.Sector(x.writes%64)*8, 4096)
+			}
+		}
+		speed, rate := 100*undisturbed/length, 100*int64(x.replies)*link/length
+		if t.Logf("requests of %d ns keep %d %% of their speed, and the resync %d %% of its rate", alone, speed, rate); speed < 50 || rate < 50 {
+			t.Error("one of them has less than half")
+		}
 	}
 }

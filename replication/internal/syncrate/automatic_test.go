@@ -55,7 +55,7 @@ func TestCourtesy(t *testing.T) {
 		for range requests {
 			usual, n := 200e3+int64(dice.ExpFloat64()*50e3), int64(courtesy.Allowed())
 			took := usual + n*c.delay
-			courtesy.Answered(took, n > 0)
+			courtesy.Answered(took, 0, n > 0)
 			alone, beside = append(alone, usual), append(beside, took)
 			sumAlone, sumBeside, served = sumAlone+usual, sumBeside+took, served+n
 		}

@@ -8,6 +8,8 @@ const (
 	// growEvery is how many requests have to go well before one more resync request is served at a time.
 	growEvery   = 64
 	mostAllowed = 1024
+	// pauseOfARequest is how many ns of a pause count as one request that has gone well.
+	pauseOfARequest = 1e6
 )
 
 // Courtesy says how many resync requests a source may serve at a time while applications use the volume.
@@ -17,15 +19,21 @@ const (
 // one request in 200 to take more than 1.75 times the usual 99th percentile. The second allows requests to take 1.5
 // times as long as usual on average. While an account is overdrawn, the resync pauses and the usual latency is
 // measured again.
+//
+// An application that pauses between its requests hardly notices a delay that is shorter than those pauses. So a request
+// may take the usual pause longer before it counts as late, and half of each pause is added to the second account. The
+// application keeps two thirds of its speed in any case. Pauses also count as requests. Otherwise one late request would
+// stop the resync for five seconds beside 40 requests a second, and the resync would take half a minute to gain speed.
 type Courtesy struct {
 	seen       int64 // The undisturbed requests so far, up to samples.
 	mean, tail int64 // The mean and the 99th percentile of the latency of undisturbed requests, in ns.
+	pause      int64 // The mean of the pauses before the requests, in ns.
 
 	requests int64 // The first account, in requests.
 	time     int64 // The second account, in ns.
 
 	extra int // How many resync requests beyond the first may be served at a time.
-	good  int // The disturbed requests that went well since extra changed.
+	good  int // The disturbed requests that went well since extra changed, with what their pauses count for.
 }
 
 // Allowed returns how many resync requests may be served at a time.
@@ -36,9 +44,10 @@ func (c *Courtesy) Allowed() int {
 	return 1 + c.extra
 }
 
-// Answered counts a finished request of an application. took is its latency in ns. disturbed says whether a resync
-// request was served meanwhile.
-func (c *Courtesy) Answered(took int64, disturbed bool) {
+// Answered counts a finished request of an application. took is its latency, and pause is how long the applications had
+// been silent before it, both in ns. disturbed says whether a resync request was served meanwhile.
+func (c *Courtesy) Answered(took, pause int64, disturbed bool) {
+	c.pause += (pause - c.pause) / samples
 	if !disturbed {
 		c.learn(took)
 	}
@@ -46,22 +55,23 @@ func (c *Courtesy) Answered(took int64, disturbed bool) {
 		return
 	}
 	running := c.Allowed() > 0
-	c.requests = min(c.requests+1, 2*oneIn)
-	c.time = min(c.time+c.mean/2+1, 64*c.mean)
+	countsFor := 1 + pause/pauseOfARequest
+	c.requests = min(c.requests+countsFor, 2*oneIn)
+	c.time = min(c.time+(c.mean+pause)/2+1, 64*c.mean+4*c.pause)
 	if !disturbed {
 		return
 	}
-	late := took > c.tail*7/4
+	late := took > c.tail*7/4+c.pause
 	if late {
 		c.requests = max(c.requests-oneIn, -32*oneIn)
 	}
-	c.time = max(c.time-(took-c.mean), -256*c.mean)
+	c.time = max(c.time-(took-c.mean), -256*c.mean-16*c.pause)
 	switch {
 	case !running:
 	case late || c.time < 0:
 		c.extra, c.good = c.extra/2, 0
 	case c.good < growEvery:
-		c.good++
+		c.good += int(countsFor)
 	default:
 		c.extra, c.good = min(c.extra+1+c.extra/4, mostAllowed), 0
 	}

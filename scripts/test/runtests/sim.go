@@ -14,7 +14,7 @@ import (
 // all of them. One that corrects a defect, or makes lives different, puts the new sums here and names the reason in its
 // message; the flag -digests tells which lives differ.
 const (
-	livesDigest    = "a6eabd2c11c2c404"
+	livesDigest    = "fc82107ded6457e0"
 	lives9Digest   = "0a9881370e3c1495"
 	clusterDigest  = "1b41c42b45a59db7"
 	aimedDigest    = "bc95ee43e209a633"

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/urbd/urbd/scripts/gotool"
+	"github.com/urbd/urbd/scripts/lab"
 	"github.com/urbd/urbd/scripts/test/native"
 	"github.com/urbd/urbd/scripts/test/native/fault"
 )
@@ -80,15 +82,19 @@ func filled(b *testing.B, diskMB int, line fault.Line, disk string) *native.Clus
 	o := options(diskMB)
 	o.Faults, o.Disk = line != fault.Line{}, disk
 	c := native.New(b, o)
-	data := noise(8 * mib)
-	for at := int64(0); at < int64(diskMB-8)*mib; at += 8 * mib {
-		put(b, c.Nodes[0], at, data)
-	}
-	put(b, c.Nodes[0], int64(diskMB-8)*mib, data[:7*mib]) // The last MiB has the meta data.
+	fill(b, c.Nodes[0], diskMB-1) // The last MiB has the meta data.
 	if o.Faults {
 		c.Each(func(n *native.Node) { n.Wire().Set(line, fault.Line{}) })
 	}
 	return c
+}
+
+// fill puts data into the first MiB of a lower disk.
+func fill(b *testing.B, n *native.Node, sizeMB int) {
+	data := noise(8 * mib)
+	for at := 0; at < sizeMB; at += 8 {
+		put(b, n, int64(at)*mib, data[:min(sizeMB-at, 8)*mib])
+	}
 }
 
 // BenchmarkIdle is a resync of data while no application runs. The lines with a limit are played by this
@@ -160,7 +166,7 @@ func BenchmarkBesideWrites(b *testing.B) {
 			source.Run("urbdadm", "primary", "--force", r0)
 			var alone, beside []time.Duration
 			var into atomic.Pointer[[]time.Duration]
-			stop := write(b, source, x.depth, &into)
+			stop := write(b, source, x.depth, 0, &into)
 			const rounds, length = 3, 2 * time.Second
 			measure := func(list *[]time.Duration) (kib int64) {
 				left := target.Figures(0).OutOfSync
@@ -188,9 +194,72 @@ func BenchmarkBesideWrites(b *testing.B) {
 	}
 }
 
-// write keeps depth writes to the first 16 MiB of a volume under way until stop is called. Their times
-// are appended to the list that into names, if any.
-func write(b *testing.B, n *native.Node, depth int, into *atomic.Pointer[[]time.Duration]) (stop func()) {
+// BenchmarkBesideLightWork compares a resync beside 40 writes a second with one beside no application, in the last release
+// and in this tree. The volume has checksums and encryption, as init gives them. The hard disk is played at half of its speed.
+func BenchmarkBesideLightWork(b *testing.B) {
+	for _, x := range []struct {
+		name    string
+		diskMB  int
+		profile lab.Profile
+		think   time.Duration
+	}{{"memory", 1536, lab.Profile{}, 25 * time.Millisecond}, {"hdd", 512, lab.HDD, 50 * time.Millisecond}} {
+		for _, release := range []string{gotool.Upgradable[0], "tree"} {
+			b.Run(x.name+"/"+release, func(b *testing.B) {
+				o := native.Options{DiskMB: x.diskMB, Down: true, Dual: true, Checksums: true, Profile: x.profile}
+				if release != "tree" {
+					o.Program = native.Release(b, release) + "/urbd"
+				}
+				besideLightWork(b, o, x.think)
+			})
+		}
+	}
+}
+
+func besideLightWork(b *testing.B, o native.Options, think time.Duration) {
+	profile := o.Profile
+	o.Profile, o.Faults = lab.Profile{}, profile != lab.Profile{}
+	c := native.New(b, o)
+	source, target := c.Nodes[0], c.Nodes[1]
+	fill(b, source, o.DiskMB-8)
+	meet(c)
+	target.Run("urbdadm", "pause-sync", r0)
+	source.Run("urbdadm", "primary", "--force", r0)
+	if o.Faults {
+		c.Play(profile)
+	}
+	// resync lets the resync run for some time, or until it has done so many KiB. It returns MiB/s.
+	resync := func(length time.Duration, most int64) float64 {
+		left, began := target.Figures(0).OutOfSync, time.Now()
+		target.Run("urbdadm", "resume-sync", r0)
+		for time.Since(began) < length && left-target.Figures(0).OutOfSync < most {
+			time.Sleep(200 * time.Millisecond)
+		}
+		rate := float64(left-target.Figures(0).OutOfSync) / 1024 / time.Since(began).Seconds()
+		target.Run("urbdadm", "pause-sync", r0)
+		return rate
+	}
+	size := int64(o.DiskMB) << 10
+	idle := resync(2*time.Second, size/5)
+	var alone, beside []time.Duration
+	var into atomic.Pointer[[]time.Duration]
+	into.Store(&alone)
+	stop := write(b, source, 1, think, &into)
+	time.Sleep(3 * time.Second)
+	into.Store(&beside)
+	rate := resync(10*time.Second, size*3/5)
+	stop()
+	b.ReportMetric(0, "ns/op")
+	b.ReportMetric(idle, "MiB/s-idle")
+	b.ReportMetric(rate, "MiB/s-beside")
+	b.ReportMetric(100*rate/idle, "%-of-idle")
+	b.ReportMetric(100*float64(think+mean(alone))/float64(think+mean(beside)), "%-of-writes")
+	b.ReportMetric(p99(alone), "ms-p99-alone")
+	b.ReportMetric(p99(beside), "ms-p99-beside")
+}
+
+// write keeps depth writers to the first 16 MiB of a volume at work until stop is called. Each pauses for think on average
+// after a write. The times of the writes are appended to the list that into names, if any.
+func write(b *testing.B, n *native.Node, depth int, think time.Duration, into *atomic.Pointer[[]time.Duration]) (stop func()) {
 	volume, err := native.Dial(n.Socket(native.Minor(0, 0)))
 	if err != nil {
 		b.Fatal(err)
@@ -211,6 +280,7 @@ func write(b *testing.B, n *native.Node, depth int, into *atomic.Pointer[[]time.
 					*list = append(*list, took)
 					mu.Unlock()
 				}
+				time.Sleep(time.Duration(rand.ExpFloat64() * float64(think)))
 			}
 		})
 	}
@@ -219,6 +289,13 @@ func write(b *testing.B, n *native.Node, depth int, into *atomic.Pointer[[]time.
 		all.Wait()
 		_ = volume.Close() // All writes were answered.
 	}
+}
+
+func mean(times []time.Duration) (sum time.Duration) {
+	for _, t := range times {
+		sum += t
+	}
+	return sum / time.Duration(len(times))
 }
 
 func p99(times []time.Duration) (ms float64) {
