@@ -24,6 +24,7 @@ type Home struct {
 	Place string `json:"place"`        // As on the command line. A folder has its host, so that every node finds it.
 	ID    string `json:"id,omitempty"` // That of the folder, so that every node misses one that has vanished.
 	Keys  *Keys  `json:"keys,omitempty"`
+	Turn  int64  `json:"turn,omitzero"` // It grows with each change of the place, so that a node which has missed one does not undo it.
 
 	Earlier map[string]*Keys `json:"earlier,omitempty"` // The keys of the repositories that were the home before, by their places.
 	Damaged []string         `json:"damaged,omitempty"` // These snapshots were damaged when this node last listed the place.
@@ -102,13 +103,13 @@ func ReadHome(resource string) (*Home, error) {
 
 // WriteHome has this node remember a place for a resource. The node forgets no keys, because they may be the last copy.
 func WriteHome(resource string, h *Home) error {
-	next := &Home{Place: h.Place, ID: h.ID, Keys: h.Keys, Earlier: map[string]*Keys{}}
+	next := &Home{Place: h.Place, ID: h.ID, Keys: h.Keys, Turn: h.Turn, Earlier: map[string]*Keys{}}
 	maps.Copy(next.Earlier, h.Earlier)
 	if old, _ := ReadHome(resource); old != nil { // A damaged file is replaced.
 		if maps.Copy(next.Earlier, old.Earlier); old.Keys != nil {
 			next.Earlier[old.Place] = old.Keys
 		}
-		if old.ID == h.ID {
+		if next.Turn = max(h.Turn, old.Turn); old.ID == h.ID {
 			next.Damaged = old.Damaged
 		}
 	}

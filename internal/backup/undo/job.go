@@ -1,6 +1,7 @@
 package undo
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -105,6 +106,12 @@ func (j *Job) begin() error {
 	if err := j.findHome(near); err != nil {
 		return err
 	}
+	// The other commands of a node go by its own file. If this fails, the next command tries again.
+	for _, n := range j.nodes {
+		if j.Place == nil && !j.DryRun && !j.isRepeated && n.Home != nil && n.Home.Turn < j.home.Turn {
+			_ = j.do(n, stepRemember, "")
+		}
+	}
 	r, err := j.ask(near, request{Do: stepList})
 	if j.listing = r.Listing; err != nil {
 		return err
@@ -138,12 +145,12 @@ func (j *Job) newest() *folder.State {
 	return &j.listing.States[len(j.listing.States)-1]
 }
 
-// knownHome returns the place that the nodes know, or nil. A schedule counts first, and then the node near.
+// knownHome returns the place that the nodes know, or nil. A schedule counts first, then the later choice, and then the node near.
 func (j *Job) knownHome(near *node) (_ *farcopy.Home, isRepeated bool) {
-	all := slices.Concat([]*node{near}, j.nodes)
 	for _, wantsSchedule := range []bool{true, false} {
-		if i := slices.IndexFunc(all, func(n *node) bool { return n.Home != nil && n.IsRepeated == wantsSchedule }); i >= 0 {
-			return new(*all[i].Home), wantsSchedule
+		knowing := slices.DeleteFunc(slices.Concat([]*node{near}, j.nodes), func(n *node) bool { return n.Home == nil || n.IsRepeated != wantsSchedule })
+		if len(knowing) > 0 {
+			return new(*slices.MaxFunc(knowing, func(a, b *node) int { return cmp.Compare(a.Home.Turn, b.Home.Turn) }).Home), wantsSchedule
 		}
 	}
 	return nil, false
@@ -181,7 +188,11 @@ func (j *Job) findHome(near *node) (err error) {
 			}
 		}
 		if isNew {
-			j.home, j.isRepeated = &farcopy.Home{Place: named.String()}, false
+			next := &farcopy.Home{Place: named.String()}
+			if j.home != nil {
+				next.Turn = j.home.Turn + 1
+			}
+			j.home, j.isRepeated = next, false
 		}
 		j.home.Keys = named.Keys
 	case near.Unreadable != "":

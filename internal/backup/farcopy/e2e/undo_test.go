@@ -62,7 +62,9 @@ func TestSnapshotAndRollback(t *testing.T) {
 	}
 	take, list, rollBack, undo, remove := commands[0], commands[1], commands[2], commands[3], commands[4]
 	alpha.Sh("echo old >/srv/db/file")
+	beta.Sh("cp -p /var/lib/urbd/places/demo.json /run/earlier.json")
 	expect(t, gamma.Sh(take), "The earlier snapshots stay in beta:/srv/own")
+	beta.Sh("cp -p /run/earlier.json /var/lib/urbd/places/demo.json") // beta has missed the change of the place.
 	refused(t, gamma, take, "has the name before-upgrade already")
 	expect(t, beta.Sh(list), "before-upgrade", "whole")
 	alpha.Sh("echo new >/srv/db/file")
