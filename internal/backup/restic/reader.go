@@ -134,7 +134,7 @@ func (r *Reader) piece(ctx context.Context, id pieceID, next []int64) (_ []byte,
 	}
 	if f.err != nil {
 		// The mount says only EIO. It may also be that a pruning has moved the blobs, which a new restic knows.
-		if f.data, f.err = r.repository.readFile(ctx, r.state, r.state.data, path); f.err != nil {
+		if f.data, f.err = r.repository.readFile(ctx, r.state, r.state.data, path, nil); f.err != nil {
 			return nil, f.err
 		}
 		r.mount.close()

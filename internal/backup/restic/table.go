@@ -116,7 +116,11 @@ func (t *table) write(w io.Writer) error {
 
 // readTable returns the table of a state.
 func (r *Repository) readTable(ctx context.Context, s *state) (*table, error) {
-	file, err := r.readFile(ctx, s, s.note, noteFile)
+	length := int64(2 * folder.MaxAttachments) // It is an estimate, which keeps the buffer from doubling.
+	for _, v := range s.Volumes {
+		length += (v.Size/pieceSizeFor(v.Size) + 1) * entrySize
+	}
+	file, err := r.readFile(ctx, s, s.note, noteFile, make([]byte, length))
 	if err != nil {
 		return nil, err
 	}
@@ -152,12 +156,13 @@ func (r *Repository) readTable(ctx context.Context, s *state) (*table, error) {
 }
 
 // readFile returns a file in one of the snapshots of a state. restic does not tell a lost blob from a store that is away. So a
-// failure counts as damage if it happens again after the store has answered, and has listed the state.
-func (r *Repository) readFile(ctx context.Context, s *state, in snapshot, path string) ([]byte, error) {
+// failure counts as damage if it happens again after the store has answered, and has listed the state. It uses buffer, if the file fits.
+func (r *Repository) readFile(ctx context.Context, s *state, in snapshot, path string, buffer []byte) ([]byte, error) {
 	for isAgain := false; ; isAgain = true {
-		file, failure := r.output(ctx, "dump", "--no-lock", "--quiet", in.ID, "/"+path)
+		file := bytes.NewBuffer(buffer[:0])
+		failure := r.do(ctx, &run{args: []string{"dump", "--no-lock", "--quiet", in.ID, "/" + path}, out: file})
 		if failure == nil {
-			return file, nil
+			return file.Bytes(), nil
 		}
 		c, err := r.readCatalog(ctx)
 		switch {

@@ -266,6 +266,9 @@ func (j *Job) checkUndo(ctx context.Context) error {
 	if j.Undo == "" {
 		return nil
 	}
+	// The backup before, this check and the restore each have their buffers, which would otherwise add up.
+	debug.FreeOSMemory()
+	defer debug.FreeOSMemory()
 	undo, err := j.Place.Open(ctx, j.Undo, j.Stderr)
 	if err != nil {
 		return err
