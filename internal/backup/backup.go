@@ -66,6 +66,9 @@ type Options struct {
 	ScratchLimit int64
 	OpenView     func(view.Options) (view.Source, error)
 
+	// Admitted may be nil. It is called with the instant of each view that the place has agreed to take, before that is read.
+	Admitted func(time.Time)
+
 	Progress func(step Step, done, total int64) // It may be nil. The numbers are bytes of the volumes.
 	Stderr   io.Writer                          // It gets the messages of ssh, and may be nil.
 }

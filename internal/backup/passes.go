@@ -75,6 +75,9 @@ func (o *Options) pass(ctx context.Context, w writer, v view.Source, step Step, 
 	if err := w.Begin(ctx, q, o.progressOf(Checking)); err != nil {
 		return err
 	}
+	if o.Admitted != nil {
+		o.Admitted(q.Time)
+	}
 	read, err := w.Store(ctx, v, o.progressOf(step))
 	r.Read, r.HasReadAll = r.Read+read, r.HasReadAll || slices.ContainsFunc(v.Volumes(), lacksChanges)
 	if errors.Is(err, ErrDamaged) {

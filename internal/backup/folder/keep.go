@@ -28,6 +28,19 @@ type Keep struct {
 // DefaultKeep is the rule of a folder that has not been given one.
 var DefaultKeep = Keep{Last: 3, Daily: 7}
 
+// KeepFor returns the rule of a repeated backup that has not been given one. It thins out over those of minutes, hours and days
+// that are longer than the period.
+func KeepFor(period time.Duration) Keep {
+	k := DefaultKeep
+	if period < 24*time.Hour {
+		k.Hourly = 24
+	}
+	if period < time.Hour {
+		k.Last, k.Minutely = 12, 30
+	}
+	return k
+}
+
 // Check refuses a rule that keeps too much.
 func (k Keep) Check() error {
 	counts := []int{k.Last, k.Minutely, k.Hourly, k.Daily, k.Weekly, k.Monthly}

@@ -22,7 +22,7 @@ func TestRuleOfASchedule(t *testing.T) {
 	}{
 		"a new folder":                 {30, reply{}, often},
 		"a folder of single backups":   {30, folderWith(folder.DefaultKeep), often},
-		"the command is repeated":      {30, folderWith(defaultRule(time.Second)), often},
+		"the command is repeated":      {30, folderWith(folder.KeepFor(time.Second)), often},
 		"hourly":                       {3600, reply{}, "--keep-daily 7, with --keep-hourly 24, with --keep-last 3"},
 		"daily":                        {86400, reply{}, "--keep-daily 7, with --keep-last 3"},
 		"a rule that somebody has set": {30, folderWith(folder.Keep{Monthly: 12}), ""},
@@ -36,7 +36,7 @@ func TestRuleOfASchedule(t *testing.T) {
 }
 
 func TestDefaultRuleGivesWayToAChosenOne(t *testing.T) {
-	usual, chosen := defaultRule(time.Second), folder.Keep{Monthly: 12}
+	usual, chosen := folder.KeepFor(time.Second), folder.Keep{Monthly: 12}
 	if ruleOfRound(&usual, chosen, false) != nil {
 		t.Error("a default replaces a rule that was chosen later")
 	}

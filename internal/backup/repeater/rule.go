@@ -13,23 +13,11 @@ import (
 
 // This file chooses the rule by which a repeated backup keeps its states.
 
-// defaultRule thins out over those of minutes, hours and days that are longer than the period.
-func defaultRule(period time.Duration) folder.Keep {
-	k := folder.DefaultKeep
-	if period < 24*time.Hour {
-		k.Hourly = 24
-	}
-	if period < time.Hour {
-		k.Last, k.Minutely = 12, 30
-	}
-	return k
-}
-
 // isDefault reports whether nobody needs to have chosen a rule.
 func isDefault(k folder.Keep) bool {
-	withoutMinutes := defaultRule(time.Hour) // A schedule that was stored for a node or a receiver of 0.4 has it.
+	withoutMinutes := folder.KeepFor(time.Hour) // A schedule that was stored for a node or a receiver of 0.4 has it.
 	withoutMinutes.Last = 60
-	return slices.Contains([]folder.Keep{folder.DefaultKeep, defaultRule(time.Hour), defaultRule(time.Minute), withoutMinutes}, k)
+	return slices.Contains([]folder.Keep{folder.DefaultKeep, folder.KeepFor(time.Hour), folder.KeepFor(time.Minute), withoutMinutes}, k)
 }
 
 // ruleOfRound returns the rule that a round sets, or nil. A schedule that has only a default sets it with its first state, and
@@ -60,7 +48,7 @@ func (j *Job) chooseRule(want *farcopy.Schedule) (*farcopy.Schedule, *folder.Kee
 	if slices.ContainsFunc(j.senders(), func(n *node) bool { return n.Listing != nil && !isDefault(n.Listing.Keep) }) {
 		return want, nil
 	}
-	k := defaultRule(want.Period())
+	k := folder.KeepFor(want.Period())
 	return withRule(*want, k), &k
 }
 

@@ -257,6 +257,22 @@ func (r *Repository) addNote(ctx context.Context, c *catalog, n note, file func(
 	if err != nil {
 		return err
 	}
+	if file == nil {
+		file = func(w io.Writer) error {
+			_, err := w.Write(text)
+			return err
+		}
+	}
+	if err := r.addFile(ctx, file, append(tags, noteTag+base64.RawURLEncoding.EncodeToString(text))...); err != nil {
+		return err
+	}
+	c.notes = append(c.notes, n)
+	c.apply(n)
+	return nil
+}
+
+// addFile stores a snapshot with one small file, whose content file writes.
+func (r *Repository) addFile(ctx context.Context, file func(io.Writer) error, tags ...string) error {
 	// The content is whole before restic starts. A pipe would end early if this process were killed, and restic would store that.
 	fd, err := unix.MemfdCreate("note", unix.MFD_CLOEXEC)
 	if err != nil {
@@ -264,21 +280,10 @@ func (r *Repository) addNote(ctx context.Context, c *catalog, n note, file func(
 	}
 	content := os.NewFile(uintptr(fd), "note")
 	defer content.Close()
-	if file != nil {
-		err = file(content)
-	} else {
-		_, err = content.Write(text)
-	}
-	if err != nil {
+	if err := file(content); err != nil {
 		return err
 	}
-	args := backupArgs(append(tags, noteTag+base64.RawURLEncoding.EncodeToString(text))...)
-	if err := r.do(ctx, &run{args: append(args, "--force", "--stdin", "--stdin-filename", noteFile), in: content, lockPatience: backupPatience}); err != nil {
-		return err
-	}
-	c.notes = append(c.notes, n)
-	c.apply(n)
-	return nil
+	return r.do(ctx, &run{args: append(backupArgs(tags...), "--force", "--stdin", "--stdin-filename", noteFile), in: content, lockPatience: backupPatience})
 }
 
 func backupArgs(tags ...string) []string {

@@ -218,12 +218,19 @@ func (r *Repository) forget(ctx context.Context, c *catalog) error {
 	if fresh.damage != "" || len(unneeded) == 0 {
 		return nil
 	}
-	for some := range slices.Chunk(unneeded, 1000) {
+	if err := r.forgetAll(ctx, unneeded); err != nil {
+		return err
+	}
+	c.states = slices.DeleteFunc(fresh.states, func(s state) bool { return slices.Contains(unneeded, s.data.ID) })
+	return nil
+}
+
+func (r *Repository) forgetAll(ctx context.Context, ids []string) error {
+	for some := range slices.Chunk(ids, 1000) {
 		if _, err := r.output(ctx, append([]string{"forget", "--quiet"}, some...)...); err != nil {
 			return err
 		}
 	}
-	c.states = slices.DeleteFunc(fresh.states, func(s state) bool { return slices.Contains(unneeded, s.data.ID) })
 	return nil
 }
 
