@@ -60,3 +60,22 @@ func removeCommand(flags *flag.FlagSet) func(context.Context) error {
 		return c.Remove(ctx, flags.Arg(0), *yes, os.Stdout)
 	})
 }
+
+func backupsCommand(flags *flag.FlagSet) func(context.Context) error {
+	return adminCommand(flags, &controller.Options{}, func(ctx context.Context, c *controller.Controller) error {
+		return c.PrintBackups(ctx, os.Stdout)
+	})
+}
+
+func recoverCommand(flags *flag.FlagSet) func(context.Context) error {
+	return adminCommand(flags, &controller.Options{}, func(ctx context.Context, c *controller.Controller) error {
+		return c.Recover(ctx, flags.Arg(0), os.Stdout, os.Stderr)
+	})
+}
+
+func forgetCommand(flags *flag.FlagSet) func(context.Context) error {
+	yes := flags.Bool("yes", false, "Delete the states. Without it, nothing is changed.")
+	return adminCommand(flags, &controller.Options{}, func(ctx context.Context, c *controller.Controller) error {
+		return c.Forget(ctx, flags.Arg(0), *yes, os.Stdout)
+	})
+}

@@ -23,6 +23,12 @@ type memoryCluster struct {
 	pods     []controller.Pod
 	reasons  []string // Those of the events.
 
+	archives map[string]volume.Archive
+	keys     map[string][]byte // Those of the location's Secret.
+	messages []string          // Those of the events.
+
+	refusesReady bool // No volume can become ready.
+
 	guarding sync.Mutex // It is held while the controller plans, which looks at the rest.
 	guards   map[string]decide.Guard
 }
@@ -66,7 +72,7 @@ var errConflict = errors.New("the Secret has another version")
 
 func (c *memoryCluster) Store(_ context.Context, v *volume.Volume) (err error) {
 	c.edit(func() {
-		if c.secrets[v.Number].Version != v.Version {
+		if c.secrets[v.Number].Version != v.Version || c.refusesReady && v.Phase == volume.Ready {
 			err = errConflict
 			return
 		}
@@ -150,6 +156,6 @@ func (c *memoryCluster) evictGuard(node string) error {
 }
 
 func (c *memoryCluster) Tell(_ context.Context, _ controller.Claim, e controller.Event) error {
-	c.edit(func() { c.reasons = append(c.reasons, e.Reason) })
+	c.edit(func() { c.reasons, c.messages = append(c.reasons, e.Reason), append(c.messages, e.Message) })
 	return nil
 }

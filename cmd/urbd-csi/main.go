@@ -3,7 +3,7 @@
 //	urbd-csi agent        on each node
 //	urbd-csi controller   twice in a cluster
 //	urbd-csi guard        on each node that has volumes, where it does nothing but hold a drain
-//	urbd-csi health       in a controller's pod, like rescue, leftovers and remove
+//	urbd-csi health       in a controller's pod, like rescue, leftovers, remove, backups, recover and forget
 //
 // It is a module of its own, so that nothing else depends on Kubernetes.
 package main
@@ -31,7 +31,10 @@ import (
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/controller"
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/kube"
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/link"
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/task"
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
+	"github.com/urbd/urbd/internal/backup"
+	"github.com/urbd/urbd/internal/backup/farcopy"
 	"github.com/urbd/urbd/internal/cli/build"
 	"github.com/urbd/urbd/internal/jsonform"
 	"github.com/urbd/urbd/internal/pause"
@@ -57,6 +60,9 @@ const (
 	// networkEnv names the network of the replication, for the controller and for the commands that run beside it.
 	networkEnv = "URBD_CSI_NETWORK"
 
+	// These name the location of snapshots and backups, and its Secret, in the same way.
+	locationEnv, locationSecretEnv = "URBD_CSI_LOCATION", "URBD_CSI_LOCATION_SECRET"
+
 	// stopNoticeEnv names the file that tells an agent or a daemon that the kubelet stops it, and not a shutdown.
 	stopNoticeEnv = "URBD_STOP_NOTICE"
 )
@@ -75,6 +81,10 @@ var commands = map[string]command{
 	"rescue":     {declare: rescueCommand, words: 1, failure: 1},
 	"leftovers":  {declare: leftoversCommand, failure: 1},
 	"remove":     {declare: removeCommand, words: 1, failure: 1},
+	"backups":    {declare: backupsCommand, failure: 1},
+	"recover":    {declare: recoverCommand, words: 1, failure: 1},
+	"forget":     {declare: forgetCommand, words: 1, failure: 1},
+	task.Command: {declare: taskCommand, failure: 1}, // The agent runs it.
 	"guard":      {declare: guardCommand},
 	"notice":     {declare: noticeCommand, failure: 1},            // The kubelet runs it before it stops a container.
 	"relay":      {declare: relayCommand, words: 2, failure: 255}, // urbdadm runs it in place of ssh.
@@ -89,7 +99,7 @@ func main() { os.Exit(run(os.Args[1:])) }
 
 func run(args []string) int {
 	if len(args) == 0 || commands[args[0]].declare == nil {
-		fmt.Fprintf(os.Stderr, "urbd-csi %s\nusage: urbd-csi {agent|controller|health|rescue NAMESPACE/CLAIM|leftovers|remove VOLUME} [--help]\n", version)
+		fmt.Fprintf(os.Stderr, "urbd-csi %s\nusage: urbd-csi {agent|controller|health|rescue NAMESPACE/CLAIM|leftovers|remove VOLUME|backups|recover {all|NAMESPACE[/CLAIM]|STATE}|forget VOLUME} [--help]\n", version)
 		return exitUsage
 	}
 	c, flags := commands[args[0]], flag.NewFlagSet("urbd-csi "+args[0], flag.ExitOnError)
@@ -166,6 +176,13 @@ func guardCommand(*flag.FlagSet) func(context.Context) error {
 	}
 }
 
+func taskCommand(*flag.FlagSet) func(context.Context) error {
+	return func(ctx context.Context) error {
+		signal.Ignore(syscall.SIGPIPE) // Without its agent, a task still has restic give up its lock.
+		return task.Serve(ctx, os.Stdin, os.Stdout)
+	}
+}
+
 func noticeCommand(*flag.FlagSet) func(context.Context) error {
 	return func(context.Context) error { return os.WriteFile(os.Getenv(stopNoticeEnv), nil, 0o600) }
 }
@@ -186,6 +203,11 @@ func clusterFlags(flags *flag.FlagSet, o *controller.Options) func(context.Conte
 		}
 		if err := o.Network.UnmarshalText([]byte(os.Getenv(networkEnv))); err != nil {
 			return nil, fmt.Errorf("%w. Correct the chart's csi.replicationNetwork", err)
+		}
+		if o.Location, o.LocationSecret = os.Getenv(locationEnv), os.Getenv(locationSecretEnv); o.Location != "" {
+			if _, err := backup.ParsePlace(farcopy.ResticPrefix + o.Location); err != nil { // It refuses one with a password.
+				return nil, fmt.Errorf("the chart's csi.backup.location: %w", err)
+			}
 		}
 		return kube.Connect(ctx, config, *namespace)
 	}

@@ -27,10 +27,11 @@ func TestSanity(t *testing.T) {
 	config.TestVolumeSize, config.TestVolumeExpandSize, config.IdempotentCount = 16*mib, 304*mib, 2
 	// The suite gets its connections from us. When it dials, it waits in vain for one that is ready before its first look.
 	suite := sanity.GinkgoTest(&config)
-	suite.Conn, suite.ControllerConn = s.dial("alpha"), s.dial("controller", grpc.WithChainUnaryInterceptor(growXFS))
+	suite.Conn, suite.ControllerConn = s.dial("alpha"), s.dial("controller", grpc.WithChainUnaryInterceptor(growXFS, s.awaitSource))
 	gomega.RegisterFailHandler(ginkgo.Fail)
 	ginkgo.RunSpecs(t, "csi-sanity")
 	s.awaitNothingLeft()
+	s.expectEmptyStore()
 }
 
 // growXFS gives XFS to the volumes that the suite grows on a node, because it names no file system itself. A mounted ext4
@@ -38,6 +39,14 @@ func TestSanity(t *testing.T) {
 func growXFS(ctx context.Context, method string, q, r any, conn *grpc.ClientConn, call grpc.UnaryInvoker, options ...grpc.CallOption) error {
 	if create, isCreate := q.(*csi.CreateVolumeRequest); isCreate && strings.HasPrefix(create.Name, "sanity-node-expand-volume") {
 		create.VolumeCapabilities[0].GetMount().FsType = "xfs"
+	}
+	return call(ctx, method, q, r, conn, options...)
+}
+
+// awaitSource answers for the snapshot that the suite makes a volume of only when it is ready. The suite would sleep for 5 s.
+func (s *site) awaitSource(ctx context.Context, method string, q, r any, conn *grpc.ClientConn, call grpc.UnaryInvoker, options ...grpc.CallOption) error {
+	if create, isCreate := q.(*csi.CreateSnapshotRequest); isCreate && strings.HasPrefix(create.Name, "sanity-controller-snap-from-vol") {
+		s.awaitReady(create)
 	}
 	return call(ctx, method, q, r, conn, options...)
 }

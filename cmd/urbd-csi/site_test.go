@@ -115,6 +115,7 @@ func newSiteOf(t testing.TB, release string, rebuildAfter time.Duration, moreNod
 	check(t, c.AddAddress("10.77.0.200"))
 	s := &site{t: t, lab: c.Lab, dir: must(os.MkdirTemp("/var/lib", "csi")), api: &memoryCluster{secrets: map[int]volume.Volume{}, claims: map[string]controller.Claim{}}}
 	certify(t, s.dir)
+	s.makeStore()
 	for _, node := range c.Nodes {
 		node.Shell("mkdir /run/etc; cp -a /etc/alternatives /etc/mke2fs.conf /run/etc; mount --bind /run/etc /etc")
 		node.Shell("mkdir " + kubeletDir + "; mount -t tmpfs --make-shared kubelet " + kubeletDir)
@@ -124,6 +125,7 @@ func newSiteOf(t testing.TB, release string, rebuildAfter time.Duration, moreNod
 		s.api.nodes = append(s.api.nodes, decide.Node{Name: n.kubeName(), Topology: n.kubeName(), Address: netip.MustParseAddr(n.Addr)})
 	}
 	s.startController(controller.Options{TLSDir: filepath.Join(s.dir, link.ControllerName), AgentPort: defaultPort, FailOverAfter: time.Second, RebuildAfter: rebuildAfter,
+		Location: s.dir + "/store", LocationSecret: locationSecret,
 		SkipsLately: true}) // A busy machine makes disks and peers slow.
 	t.Cleanup(func() {
 		if t.Failed() {
@@ -182,7 +184,8 @@ func (s *site) repeatWhileUnavailable(ctx context.Context, method string, q, r a
 		err := call(ctx, method, q, r, conn, options...)
 		code := status.Code(err)
 		isTooEarly := code == codes.FailedPrecondition && method == csi.Controller_DeleteVolume_FullMethodName // A peer may not know of the demotion yet.
-		if code != codes.Unavailable && code != codes.ResourceExhausted && !isTooEarly || ctx.Value(onlyOnce{}) != nil {
+		isUncut := code == codes.FailedPrecondition && method == csi.Controller_CreateSnapshot_FullMethodName
+		if code != codes.Unavailable && code != codes.ResourceExhausted && !isTooEarly && !isUncut || ctx.Value(onlyOnce{}) != nil {
 			return err
 		}
 		if s.t.Logf("%s is repeated: %v", method, err); pause.For(ctx, time.Second) != nil {
@@ -232,7 +235,7 @@ func (n *siteNode) spoilDisk(id string) {
 }
 
 func (n *siteNode) startAgent() {
-	program := []string{must(os.Executable())}
+	program := []string{"sh", "-c", `PATH=$0:$PATH exec "$@"`, n.site.dir + "/bin", must(os.Executable())}
 	if n.release != "" {
 		program = []string{"sh", "-c", `PATH=$0:$PATH exec urbd-csi "$@"`, n.release}
 	}
@@ -274,6 +277,9 @@ func (s *site) awaitNothingLeft() {
 	s.await("the end of all volumes", func() error {
 		if all := s.api.Volumes(); len(all) > 0 {
 			return fmt.Errorf("there is the Secret %+v", all[0])
+		}
+		if all := s.api.Archives(); len(all) > 0 {
+			return fmt.Errorf("there is the archive %+v", all[0])
 		}
 		for i, n := range s.nodes {
 			if left := n.Shell(`find /var/lib/urbd /etc/urbd.d /run/urbd -name "*v-*" -o -name "*100[0-9]*"; grep -rls 'v-[0-9a-f]\{32\}' /var/lib/urbd || true`); left != "" || len(s.api.Nodes()[i].Labels) > 0 {

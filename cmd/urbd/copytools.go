@@ -13,7 +13,7 @@ import (
 )
 
 // copyTools is "urbd copy-tools DIR". It puts the tools that lie beside this program into a folder,
-// also under DRBD's names, for other containers to mount. The image has no shell that could do it.
+// also under DRBD's names, for other containers to mount. The image has no other program that could do it.
 func copyTools(dir string) error {
 	self, err := os.Executable()
 	if err != nil {

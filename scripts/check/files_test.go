@@ -80,6 +80,7 @@ func ownPath(n ast.Node) string {
 // storesElsewhere lists the packages that have a stored.Kind and take no path from the table, with the reason.
 var storesElsewhere = map[string]string{
 	"cmd/urbd":                        "the report of a crash is the whole node's",
+	"cmd/urbd-csi/internal/task":      "a repository of restic is the user's",
 	"control/config/nbdconf":          "the file is the administrator's",
 	"control/node/internal/journal":   "it is given its paths",
 	"control/node/internal/netns":     "it is given its path",

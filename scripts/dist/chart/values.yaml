@@ -13,7 +13,7 @@ toolsDir: /var/lib/urbd/bin
 # activating a volume group on a Secondary. "" copies nothing.
 udevRulesDir: /run/udev/rules.d
 
-# "disabled" runs no handlers, as usermode_helper=disabled of DRBD's module. The image has no shell,
+# "disabled" runs no handlers, as usermode_helper=disabled of DRBD's module. The image has few programs,
 # and the configuration is in another pod. Otherwise this is the path of a program in the container.
 usermodeHelper: disabled
 
@@ -77,6 +77,14 @@ csi:
     # What "urbd witness token SITE" prints, or else the name of a Secret of yours that has it under the key "token".
     token: ""
     tokenSecret: ""
+  # Snapshots and backups lie off the cluster, in repositories of restic.
+  backup:
+    # As restic's --repo takes it, such as s3:https://s3.example.org/bucket/shop. With "" snapshots are refused.
+    location: ""
+    # A Secret of yours in this namespace, with RESTIC_PASSWORD and the variables of the store, such as AWS_ACCESS_KEY_ID.
+    secret: urbd-backup
+    # The VolumeSnapshotClass. "" makes none.
+    snapshotClass: urbd
   storageClass:
     # "" makes no class.
     name: urbd
@@ -87,6 +95,9 @@ csi:
     fsType: ext4
     # A volume group of LVM. With "" the disks are files.
     volumeGroup: ""
+    # The period of each claim's backups, such as 1h, and their rule, such as last=3,daily=7. With "" there are none.
+    backupEvery: ""
+    backupKeep: ""
     # With Retain, a volume outlasts its claim.
     reclaimPolicy: Delete
   # A ServiceMonitor and alerts, if the cluster has the Prometheus Operator. Your Prometheus may select them by labels.

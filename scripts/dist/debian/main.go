@@ -1,5 +1,5 @@
 // Command debian copies programs of Debian into the tree of an image, with the libraries that they load and the
-// copyright files of their packages. Nothing else comes along, so the image has no shell.
+// copyright files of their packages. Nothing else comes along.
 //
 //	debian -debs DIR -tree DIR PROGRAM...
 //

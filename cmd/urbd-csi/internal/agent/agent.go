@@ -5,6 +5,7 @@
 //	                     report.go            what the node has
 //	                     findings.go          how its volumes are, and filesystem.go their file systems
 //	                     rescue.go            goes on from the last disk
+//	                     tasks.go             stores states, fills new volumes, and works on the location
 //	by itself            upkeep.go            brings resources up after a boot, and attaches failed disks again
 //	                     addresses.go         follows nodes whose addresses have changed
 //	                     shutdown.go          gives the volumes up when the node goes down
@@ -57,6 +58,7 @@ type Agent struct {
 	marking   sync.Mutex // It is held while the pool is compared with its note.
 	measuring sync.Mutex // It keeps an old look at the volume groups from replacing a later one.
 	refusals  sync.Map   // A refusal by the volume's id.
+	jobs      sync.Map   // A *job by the key of its task.
 	zeroings  sync.Map   // A *zeroing by the volume's id.
 
 	mu       sync.Mutex
@@ -69,6 +71,7 @@ func New(o Options, log zerolog.Logger) (*Agent, error) {
 	if err := errors.Join(atomicfile.MakeDir(volume.Pool), os.Chmod(volume.Pool, 0o700), atomicfile.MakeDir(resourceDir), os.MkdirAll("/run/lock", 0o755)); err != nil {
 		return nil, err
 	}
+	_ = os.RemoveAll(scratchDir) // An earlier agent may have left caches, which only take room.
 	main := config.DefaultFiles[0]
 	if _, err := os.Stat(main); errors.Is(err, fs.ErrNotExist) {
 		if err := atomicfile.Write(main, fmt.Appendf(nil, "# Written by urbd-csi.\ninclude %q;\n", resourceDir+"/*.res"), 0o644); err != nil {

@@ -34,20 +34,31 @@ func (a *Agent) Do(ctx context.Context, verb link.Verb, v *volume.Volume) error 
 	}
 	defer unlock()
 	c := held(v.ID)
-	if c != nil && c.Record != nil && v.Phase != volume.Deleting && (c.Record.IsNewer(v) || c.Record.Number != v.Number) {
-		return fmt.Errorf("this node has a later record of %s, or one with another number, and changes nothing", v.ID)
-	}
-	if c != nil && v.Phase == volume.Creating && (c.Record == nil || c.IsReady()) {
-		return fmt.Errorf("%s is not new on this node, which changes nothing", v.ID)
+	if err := checkTurn(v, c); err != nil {
+		return err
 	}
 	err = do(ctx, v, c)
 	a.log.Info().Str("volume", v.ID).Uint64("generation", v.Generation).Err(err).Msg(string(verb))
 	return err
 }
 
+// checkTurn refuses a request that is older than what the node has, which may be nil.
+func checkTurn(v *volume.Volume, c *volume.Copy) error {
+	if c != nil && c.Record != nil && v.Phase != volume.Deleting && (c.Record.IsNewer(v) || c.Record.Number != v.Number) {
+		return fmt.Errorf("this node has a later record of %s, or one with another number, and changes nothing", v.ID)
+	}
+	if c != nil && v.Phase == volume.Creating && (c.Record == nil || c.IsReady()) {
+		return fmt.Errorf("%s is not new on this node, which changes nothing", v.ID)
+	}
+	return nil
+}
+
 func (a *Agent) keep(ctx context.Context, v *volume.Volume, c *volume.Copy) error {
 	if v.Member(a.Node) == nil || v.Phase == volume.Deleting {
 		return fmt.Errorf("this node is no member of %s", v.ID)
+	}
+	if v.Phase == volume.Ready && a.isFilling(v.ID) {
+		return fmt.Errorf("%s is still being filled on this node", v.ID)
 	}
 	if c == nil && v.Phase == volume.Creating && v.Group != "" && v.HasDisk(a.Node) {
 		if err := a.checkNew(ctx, v); err != nil {
@@ -81,22 +92,39 @@ func (a *Agent) record(v *volume.Volume, c *volume.Copy) error {
 	return records.Write(volume.RecordOf(v.ID), v)
 }
 
-// format is the only place that runs mkfs. It leaves all disks equal, and no Primary.
+// format is the only place that runs mkfs.
 func (a *Agent) format(ctx context.Context, v *volume.Volume, c *volume.Copy) error {
-	if c == nil || v.Phase != volume.Creating {
+	if c == nil || v.Phase != volume.Creating || v.Source != "" {
 		return fmt.Errorf("%s is not being created on this node, and is not formatted", v.ID)
 	}
-	err := retry(ctx, func() error { return promote(ctx, v.ID) })
-	if err == nil && v.FS != "" {
-		err = a.makeFileSystem(ctx, v)
+	return a.writeFirst(ctx, v, func() error { return a.makeFileSystem(ctx, v) })
+}
+
+// firstPatience bounds each wait for the peers of a new volume. A task has no call whose end would do that.
+const firstPatience = 5 * time.Minute
+
+func retryFor(ctx context.Context, patience time.Duration, step func() error) error {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	return retry(ctx, step)
+}
+
+// writeFirst has write give a new volume its content. It leaves all disks equal, and no Primary.
+func (a *Agent) writeFirst(ctx context.Context, v *volume.Volume, write func() error) error {
+	err := retryFor(ctx, firstPatience, func() error { return promote(ctx, v.ID) })
+	if err == nil {
+		err = write()
 	}
 	if err == nil {
-		err = retry(ctx, func() error { return checkCopies(v) })
+		err = retryFor(ctx, firstPatience, func() error { return checkCopies(v) })
 	}
 	return errors.Join(err, a.release(context.WithoutCancel(ctx), v.ID))
 }
 
 func (a *Agent) makeFileSystem(ctx context.Context, v *volume.Volume) error {
+	if v.FS == "" {
+		return nil
+	}
 	device, err := a.device(ctx, v.ID)
 	if err != nil {
 		return err
@@ -115,7 +143,7 @@ func checkCopies(v *volume.Volume) error {
 	}
 	c := describe(&volume.Copy{}, r)
 	for _, m := range v.Members {
-		if peer, isPeer := c.Peers[m.Host]; !c.IsGood || isPeer && m.Disk && !peer.IsGood {
+		if peer, isPeer := c.Peers[m.Host]; !c.IsGood && !c.IsTieBreaker || isPeer && m.Disk && !peer.IsGood {
 			return fmt.Errorf("the first copy to %s has not ended yet", m.Node)
 		}
 	}
@@ -134,8 +162,14 @@ func (a *Agent) trim(ctx context.Context, v *volume.Volume, _ *volume.Copy) erro
 }
 
 func (a *Agent) remove(ctx context.Context, v *volume.Volume, c *volume.Copy) error {
-	if c == nil {
+	switch {
+	case c == nil:
 		return nil
+	case v.Phase == volume.Ready && v.Member(a.Node) != nil:
+		return fmt.Errorf("this node is a member of %s, which is not being deleted", v.ID)
+	}
+	if err := a.endJobs(ctx, v.ID); err != nil {
+		return err
 	}
 	r, err := running(v.ID)
 	if err != nil {
@@ -143,8 +177,6 @@ func (a *Agent) remove(ctx context.Context, v *volume.Volume, c *volume.Copy) er
 	}
 	isPrimary := r != nil && r.Info.Role == genl.RolePrimary
 	switch {
-	case v.Phase == volume.Ready && v.Member(a.Node) != nil:
-		return fmt.Errorf("this node is a member of %s, which is not being deleted", v.ID)
 	case isPrimary && c.Record != nil && !c.IsReady():
 		err = a.release(ctx, v.ID)
 	case isPrimary && !r.Devices[0].Info.HasQuorum:
@@ -161,7 +193,7 @@ func (a *Agent) remove(ctx context.Context, v *volume.Volume, c *volume.Copy) er
 	if err != nil {
 		return err
 	}
-	if err := a.removeDisk(ctx, v); err != nil {
+	if err := errors.Join(a.removeDisk(ctx, v), os.RemoveAll(cacheDir+"/"+v.ID)); err != nil {
 		return err
 	}
 	return removeFile(volume.RecordOf(v.ID))

@@ -101,7 +101,7 @@ func (a *Agent) Report() (*volume.Report, error) {
 	}
 	for _, id := range ids {
 		if c := held(id); c != nil {
-			c.IsZeroing = a.zeroingOf(id).isRunning()
+			c.IsZeroing, c.IsFilling = a.zeroingOf(id).isRunning(), a.isFilling(id)
 			r.Copies[id] = describe(c, control.FindResource(all, id))
 		}
 	}

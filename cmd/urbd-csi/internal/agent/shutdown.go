@@ -45,7 +45,7 @@ func (a *Agent) Leave() {
 	var all sync.WaitGroup
 	for _, id := range ids {
 		all.Go(func() {
-			if err := a.giveUp(ctx, id); err != nil {
+			if err := errors.Join(a.endFill(ctx, id), a.giveUp(ctx, id)); err != nil {
 				a.log.Warn().Str("volume", id).Err(err).Msg("the volume was not given up")
 			}
 		})

@@ -1,12 +1,16 @@
 // Package controller is the driver's part that knows the whole cluster. Package decide has its judgements.
 //
 //	sidecars --CSI--> service.go, create.go   make, grow and delete volumes
+//	                  source.go               fill a new volume from a snapshot or another volume
+//	                  snapshots.go            note which snapshots are wanted
 //	                  list.go                 say what volumes there are, and how they are
 //	each second       watch.go                fail-over, by every controller; labels, events and repairs, by the leader
 //	                  steps.go                what both do to Secrets and agents; planner.go runs urbdadm
+//	                  archives.go             snapshots, repeated backups and deletions; tasks.go has the agents do them
 //	                  survey.go               the agents' reports and findings
 //	an administrator  health.go, metrics.go   tell how all volumes are
 //	                  rescue.go               goes on from the last disk, and removes what is left over
+//	                  recover.go              lists the location, and brings claims back from it
 //
 // Nothing here remembers how far an operation has come. Each begins with the Secret and the nodes' word, and may be
 // ended at any point.
@@ -30,6 +34,7 @@ import (
 type Cluster interface {
 	Nodes() []decide.Node
 	Volumes() []*volume.Volume
+	Archives() []*volume.Archive
 	// Claims has the volumes that have a PersistentVolume, by their ids.
 	Claims() map[string]Claim
 	// Pods returns those that have not ended, and use the claim NAMESPACE/NAME.
@@ -40,6 +45,11 @@ type Cluster interface {
 	// Store makes a Secret, or replaces the one with the volume's Version. It sets the new Version.
 	Store(ctx context.Context, v *volume.Volume) error
 	Forget(ctx context.Context, v *volume.Volume) error
+	// ReadArchive returns an empty archive without a Version for a volume that has none.
+	ReadArchive(ctx context.Context, id string) (*volume.Archive, error)
+	StoreArchive(ctx context.Context, a *volume.Archive) error
+	ForgetArchive(ctx context.Context, a *volume.Archive) error
+	ReadSecret(ctx context.Context, name string) (map[string][]byte, error)
 	Label(ctx context.Context, node, id string, isSet bool) error
 	DeletePod(ctx context.Context, p Pod) error
 	// EvictPod ends a pod in order, if its disruption budget allows that.
@@ -50,7 +60,7 @@ type Cluster interface {
 }
 
 // A Claim is a PersistentVolumeClaim. Its name is empty for a PersistentVolume that is not bound.
-type Claim struct{ Namespace, Name, UID string }
+type Claim struct{ Namespace, Name, UID, Class, AccessMode string }
 
 func (c Claim) String() string { return c.Namespace + "/" + c.Name }
 
@@ -81,6 +91,9 @@ type Options struct {
 	Witness          string // Its address, or "".
 	WitnessTokenFile string
 
+	Location       string // That of the snapshots and backups, as restic's --repo takes it, or "".
+	LocationSecret string // The name of the Secret with its password and keys.
+
 	SkipsLately bool // The findings that tell of the last minutes are left out.
 }
 
@@ -105,12 +118,15 @@ type Controller struct {
 	witnessAddresses []netip.Addr
 	failures         map[string]time.Time // By volume, when its claim was last told of one.
 	busy             map[string]bool      // The keys of the jobs that run in the background.
+	setbacks         map[string]time.Time // By volume, when the work on its repository has last failed.
+	archiveChanged   chan struct{}
 }
 
 // New returns a controller that does nothing yet.
 func New(o Options, cluster Cluster, log zerolog.Logger) *Controller {
 	return &Controller{Options: o, cluster: cluster, agents: link.NewClient(o.TLSDir), log: log, creations: make(chan struct{}, plannersAtOnce),
-		heard: map[string]answer{}, judged: map[string]*volume.Findings{}, failures: map[string]time.Time{}, busy: map[string]bool{}}
+		heard: map[string]answer{}, judged: map[string]*volume.Findings{}, failures: map[string]time.Time{}, busy: map[string]bool{},
+		setbacks: map[string]time.Time{}, archiveChanged: make(chan struct{})}
 }
 
 // Lead lets this controller change volumes until term ends.

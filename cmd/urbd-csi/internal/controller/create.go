@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
 	"google.golang.org/grpc/codes"
@@ -16,15 +17,19 @@ import (
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
 )
 
-// CreateVolume makes a volume, formats it, and answers when most of its nodes have recorded that.
+// CreateVolume makes a volume, formats or fills it, and answers when most of its nodes have recorded that.
 func (s Service) CreateVolume(ctx context.Context, q *csi.CreateVolumeRequest) (*csi.CreateVolumeResponse, error) {
 	wanted, err := request.NewVolume(q)
 	if err != nil {
 		return nil, err
 	}
+	if err := s.checkNeeds(ctx, wanted, q.CapacityRange); err != nil {
+		return nil, request.Later(err)
+	}
+	yield := sync.OnceFunc(func() { <-s.creations })
 	select {
 	case s.creations <- struct{}{}:
-		defer func() { <-s.creations }()
+		defer yield()
 	case <-ctx.Done():
 		return nil, status.Error(codes.Aborted, "other volumes are being created first")
 	}
@@ -33,11 +38,11 @@ func (s Service) CreateVolume(ctx context.Context, q *csi.CreateVolumeRequest) (
 		if v != nil {
 			err = checkSame(v, w, wanted, q.CapacityRange)
 		}
-		if err == nil && (v == nil || needsOtherMembers(v, w) || s.needsOtherWitness(v, w)) {
+		if err == nil && (v == nil || needsOtherMembers(v, w) || s.needsOtherWitness(v, w) || s.lacksOriginal(ctx, v, w)) {
 			v, w, err = s.place(ctx, wanted, v, w, wishesOf(q.AccessibilityRequirements))
 		}
 		if err == nil && v.Phase == volume.Creating {
-			v, err = s.make(ctx, v, w)
+			v, err = s.make(ctx, v, w, yield)
 		}
 		if err == nil {
 			err = s.offer(ctx, v, w)
@@ -53,8 +58,8 @@ func checkSame(v *volume.Volume, w decide.World, wanted *volume.Volume, size *cs
 		return errors.New("an earlier volume of this name is still being deleted")
 	case dispute != "":
 		return fmt.Errorf("%s: %s", v.ID, dispute)
-	case v.FS != wanted.FS || v.Copies != wanted.Copies || v.Group != wanted.Group || v.Size < size.GetRequiredBytes() || size.GetLimitBytes() > 0 && v.Size > size.GetLimitBytes():
-		return status.Errorf(codes.AlreadyExists, "%s exists with another size, file system, volume group or number of copies", v.ID)
+	case v.Source != wanted.Source || v.FS != wanted.FS || v.Copies != wanted.Copies || v.Group != wanted.Group || v.Size < size.GetRequiredBytes() || size.GetLimitBytes() > 0 && v.Size > size.GetLimitBytes():
+		return status.Errorf(codes.AlreadyExists, "%s exists with another source, size, file system, volume group or number of copies", v.ID)
 	case v.Phase == volume.Ready && !slices.ContainsFunc(w.Holders(v.ID), v.HasDisk):
 		return fmt.Errorf("%s has been made, and no node that answers has its data. Bring its nodes back", v.ID)
 	}
@@ -91,6 +96,14 @@ func (c *Controller) place(ctx context.Context, v, begun *volume.Volume, w decid
 	witness, err := c.witness()
 	if err != nil {
 		return nil, nil, err
+	}
+	if begun == nil && v.Source != "" && v.Sector == 0 {
+		return nil, nil, errors.New("an earlier volume of this name has just been deleted") // So checkNeeds has not looked at the source.
+	}
+	if v.IsClone() {
+		if _, wishes.Readers, err = c.originalOf(ctx, v, w); err != nil {
+			return nil, nil, err
+		}
 	}
 	if begun != nil {
 		if v, err = c.vacate(ctx, begun, w); err != nil {
@@ -143,18 +156,24 @@ func (c *Controller) vacate(ctx context.Context, v *volume.Volume, w decide.Worl
 	return v.Next(), nil
 }
 
-// make sets the resource up and formats it. Each member refuses the first step if it has recorded that this was done.
-func (c *Controller) make(ctx context.Context, v *volume.Volume, w decide.World) (*volume.Volume, error) {
+// make sets the resource up, and formats or fills it. Each member refuses the first step if it has recorded that this was done.
+// yield lets other volumes be created while this one waits for its data.
+func (c *Controller) make(ctx context.Context, v *volume.Volume, w decide.World, yield func()) (_ *volume.Volume, err error) {
 	if len(v.Members) == 0 {
 		return nil, fmt.Errorf("%s has no members, and a node has a record of it that is ready or damaged", v.ID)
 	}
-	if _, err := c.keep(ctx, v, w); err != nil {
-		return nil, err
+	setUp := func() error {
+		if _, err := c.keep(ctx, v, w); err != nil {
+			return err
+		}
+		return c.initialize(ctx, v, w)
 	}
-	if err := c.initialize(ctx, v, w); err != nil {
-		return nil, err
+	if v.Source != "" {
+		err = c.fill(ctx, v, w, setUp, yield)
+	} else if err = setUp(); err == nil {
+		err = c.do(ctx, w, v.Members[0].Node, link.Format, v)
 	}
-	if err := c.do(ctx, w, v.Members[0].Node, link.Format, v); err != nil {
+	if err != nil {
 		return nil, err
 	}
 	ready := v.Next()

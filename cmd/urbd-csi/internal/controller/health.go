@@ -31,7 +31,7 @@ func (c *Controller) PrintHealth(ctx context.Context, out io.Writer) (worst heal
 	}
 	all = slices.SortedFunc(slices.Values(all), func(a, b *volume.Volume) int { return a.Number - b.Number })
 	for _, v := range all {
-		level, text := decide.Condition(v, w, u.pods(v))
+		level, text := u.condition(v, w)
 		claim, isBound := u.claims[v.ID]
 		if !isBound && v.Phase == volume.Ready {
 			level, text = max(level, health.Warning), text+" It has no PersistentVolume. If it is left over, 'urbd-csi remove "+v.ID+"' deletes its data."
@@ -52,6 +52,11 @@ func (c *Controller) PrintHealth(ctx context.Context, out io.Writer) (worst heal
 			text += fmt.Sprintf(" Its adoption has to wait while another volume has the Secret volume-%d.", r.Number)
 		}
 		say(health.Warning, id+" on "+prose.List(w.Holders(id), "and"), text)
+	}
+	for _, a := range c.cluster.Archives() {
+		if a.Trouble != "" && slices.ContainsFunc(a.Snapshots, func(s volume.Snapshot) bool { return s.IsDeleted || s.IsPending() }) {
+			say(health.Warning, "snapshots of "+a.Volume, "Some wait to be stored or deleted. The last try has failed: "+a.Trouble+".")
+		}
 	}
 	if len(all) == 0 && worst == health.OK {
 		say(health.OK, "volumes", "There are none.")

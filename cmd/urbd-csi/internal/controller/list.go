@@ -34,7 +34,7 @@ func (s Service) ListVolumes(ctx context.Context, q *csi.ListVolumesRequest) (*c
 }
 
 func healthOf(v *volume.Volume, w decide.World, u *usage) *csi.VolumeHealth {
-	level, text := decide.Condition(v, w, u.pods(v))
+	level, text := u.condition(v, w)
 	return request.Health(v.ID, level, text)
 }
 

@@ -1,6 +1,8 @@
 package controller
 
 import (
+	"time"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/decide"
@@ -14,13 +16,14 @@ var (
 	healthMetric = prometheus.NewDesc("urbd_csi_volume_health", "0 is OK, 1 a warning and 2 critical, as 'urbd-csi health' says.", ofVolume, nil)
 	sizeMetric   = prometheus.NewDesc("urbd_csi_volume_size_bytes", "The size of the volume.", ofVolume, nil)
 	copiesMetric = prometheus.NewDesc("urbd_csi_volume_good_copies", "How many nodes that answer have a current disk.", ofVolume, nil)
+	backupMetric = prometheus.NewDesc("urbd_csi_volume_backup_age_seconds", "The age of the newest state of a volume with repeated backups, or else that of the volume.", ofVolume, nil)
 	fitMetric    = prometheus.NewDesc("urbd_csi_node_fit", "1 if the node can take a volume.", []string{"node"}, nil)
 	freeMetric   = prometheus.NewDesc("urbd_csi_pool_free_bytes", "How much further disks may take. It is negative if the reserve is in use.", []string{"node", "pool"}, nil)
 )
 
 // Describe makes the controller a prometheus.Collector.
 func (c *Controller) Describe(to chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{leaderMetric, healthMetric, sizeMetric, copiesMetric, fitMetric, freeMetric} {
+	for _, d := range []*prometheus.Desc{leaderMetric, healthMetric, sizeMetric, copiesMetric, backupMetric, fitMetric, freeMetric} {
 		to <- d
 	}
 }
@@ -43,7 +46,7 @@ func (c *Controller) Collect(to chan<- prometheus.Metric) {
 			continue
 		}
 		labels := []string{v.ID, u.claims[v.ID].Namespace, u.claims[v.ID].Name}
-		level, _ := decide.Condition(v, w, u.pods(v))
+		level, _ := u.condition(v, w)
 		var good int64
 		for _, m := range v.Members {
 			has := w.Copy(m.Node, v.ID)
@@ -52,6 +55,9 @@ func (c *Controller) Collect(to chan<- prometheus.Metric) {
 		gauge(healthMetric, int64(level), labels...)
 		gauge(sizeMetric, v.Size, labels...)
 		gauge(copiesMetric, good, labels...)
+		if age, isExpected := decide.BackupAge(u.archive(v.ID), v, u.claims[v.ID].Name != "", time.Now()); isExpected {
+			gauge(backupMetric, int64(age.Seconds()), labels...)
+		}
 	}
 	for _, n := range w {
 		if n.Topology != "" {

@@ -27,18 +27,21 @@ func (Service) ControllerGetCapabilities(context.Context, *csi.ControllerGetCapa
 		csi.ControllerServiceCapability_RPC_CREATE_DELETE_VOLUME, csi.ControllerServiceCapability_RPC_EXPAND_VOLUME,
 		csi.ControllerServiceCapability_RPC_LIST_VOLUMES, csi.ControllerServiceCapability_RPC_GET_VOLUME,
 		csi.ControllerServiceCapability_RPC_GET_VOLUME_HEALTH, csi.ControllerServiceCapability_RPC_LIST_VOLUME_HEALTH,
-		csi.ControllerServiceCapability_RPC_SINGLE_NODE_MULTI_WRITER,
+		csi.ControllerServiceCapability_RPC_SINGLE_NODE_MULTI_WRITER, csi.ControllerServiceCapability_RPC_CLONE_VOLUME,
+		csi.ControllerServiceCapability_RPC_CREATE_DELETE_SNAPSHOT, csi.ControllerServiceCapability_RPC_LIST_SNAPSHOTS,
 	} {
 		r.Capabilities = append(r.Capabilities, &csi.ControllerServiceCapability{Type: &csi.ControllerServiceCapability_Rpc{Rpc: &csi.ControllerServiceCapability_RPC{Type: kind}}})
 	}
 	return r, nil
 }
 
+var errNotLeading = status.Error(codes.Unavailable, "this controller does not hold the Lease")
+
 // change runs an operation under the lock of a volume, for as long as this controller leads. Its volume may be nil.
 func (c *Controller) change(ctx context.Context, id string, do func(context.Context, *volume.Volume, decide.World) error) error {
 	term := c.leading()
 	if term == nil {
-		return status.Error(codes.Unavailable, "this controller does not hold the Lease")
+		return errNotLeading
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -56,7 +59,7 @@ func (c *Controller) change(ctx context.Context, id string, do func(context.Cont
 }
 
 func describe(v *volume.Volume) *csi.Volume {
-	return &csi.Volume{VolumeId: v.ID, CapacityBytes: v.Size,
+	return &csi.Volume{VolumeId: v.ID, CapacityBytes: v.Size, ContentSource: request.ContentSource(v),
 		AccessibleTopology: []*csi.Topology{{Segments: map[string]string{volume.LabelPrefix + v.ID: volume.LabelValue}}}}
 }
 
@@ -77,6 +80,9 @@ func (s Service) DeleteVolume(ctx context.Context, q *csi.DeleteVolumeRequest) (
 			}
 			if dispute := w.Dispute(v); dispute != "" {
 				return fmt.Errorf("%s: %s", v.ID, dispute)
+			}
+			if err := s.checkUnread(ctx, v.ID); err != nil {
+				return err
 			}
 			v = v.Next()
 			v.Phase = volume.Deleting

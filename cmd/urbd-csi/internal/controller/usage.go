@@ -1,11 +1,15 @@
 package controller
 
 import (
+	"cmp"
 	"slices"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/decide"
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
+	"github.com/urbd/urbd/internal/health"
 )
 
 // A usage says which pods use which volumes.
@@ -13,10 +17,13 @@ type usage struct {
 	cluster Cluster
 	claims  map[string]Claim          // By the volumes' ids.
 	volumes map[string]*volume.Volume // By NAMESPACE/NAME of their claims.
+
+	archives func() map[string]*volume.Archive // By the volumes' ids.
 }
 
 func (c *Controller) usage(all []*volume.Volume) *usage {
 	u := &usage{cluster: c.cluster, claims: c.cluster.Claims(), volumes: map[string]*volume.Volume{}}
+	u.archives = sync.OnceValue(func() map[string]*volume.Archive { return c.archivesOf(all) })
 	for _, v := range all {
 		// A retained volume may remember a claim that has another volume by now.
 		if _, isBound := u.claims[v.ID]; v.Phase != volume.Deleting && (isBound || u.volumes[v.Claim] == nil) {
@@ -55,6 +62,28 @@ func (u *usage) pods(v *volume.Volume) (pods []decide.Pod) {
 		pods = append(pods, pod)
 	}
 	return pods
+}
+
+// archive never returns nil.
+func (u *usage) archive(id string) *volume.Archive {
+	return cmp.Or(u.archives()[id], &volume.Archive{Volume: id})
+}
+
+func (u *usage) lateBackup(v *volume.Volume) string {
+	return decide.LateBackup(u.archive(v.ID), v, u.claims[v.ID].Name != "", time.Now())
+}
+
+// condition is decide.Condition, and adds a backup that is too old.
+func (u *usage) condition(v *volume.Volume, w decide.World) (health.Level, string) {
+	level, text := decide.Condition(v, w, u.pods(v))
+	late := u.lateBackup(v)
+	if late == "" {
+		return level, text
+	}
+	if trouble := u.archive(v.ID).Trouble; trouble != "" {
+		return max(level, health.Warning), text + " " + late + " The last try has failed: " + trouble + "."
+	}
+	return max(level, health.Warning), text + " " + late + " The next one is under way, or waits for those of other volumes."
 }
 
 // wishes adds what the pods of a volume need.

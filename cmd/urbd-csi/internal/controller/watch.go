@@ -69,13 +69,14 @@ func (r *watch) round(ctx context.Context) {
 		if term == nil {
 			continue
 		}
-		r.tellCondition(term, v, w, claim, wishes.Pods)
+		r.tellCondition(term, v, w, claim, u)
 		if decide.Next(v, w, all, wishes, overdue).Action != decide.Nothing {
 			r.repair(term, v.ID, claim, overdue)
 		}
 	}
 	if term != nil {
 		r.mindUnowned(term, w, all, u.claims)
+		r.mindArchives(term, w, all, u)
 		r.guard(term)
 	}
 	maps.DeleteFunc(r.told, func(id string, _ news) bool { return u.claims[id].Name == "" })
@@ -182,9 +183,9 @@ func (c *Controller) setLabel(ctx context.Context, node, id string, isSet bool) 
 	c.call(ctx, "label "+node+" "+id, func(ctx context.Context) error { return c.cluster.Label(ctx, node, id, isSet) })
 }
 
-func (r *watch) tellCondition(ctx context.Context, v *volume.Volume, w decide.World, claim Claim, pods []decide.Pod) {
-	level, message := decide.Condition(v, w, pods)
-	text := decide.Gist(v, w, pods)
+func (r *watch) tellCondition(ctx context.Context, v *volume.Volume, w decide.World, claim Claim, u *usage) {
+	level, message := u.condition(v, w)
+	text := decide.Gist(v, w, u.pods(v)) + u.lateBackup(v)
 	last, wasUnwell := r.told[v.ID]
 	isNew := text != last.text || time.Since(last.at) > newsPeriod
 	if claim.Name == "" || v.Phase != volume.Ready || !r.timers.Lasts(v.ID, "", text, isNew && (level != health.OK || wasUnwell), newsPatience) {

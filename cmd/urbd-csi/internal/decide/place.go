@@ -34,7 +34,8 @@ type Wishes struct {
 	First   string   // The topology of the pod's node.
 	// Siblings are the volumes of the same pod. After a fail-over the pod needs a node that has all of them.
 	Siblings []*volume.Volume
-	Pods     []Pod // Those that use the volume.
+	Pods     []Pod    // Those that use the volume.
+	Readers  []string // These nodes can read the source of a new clone, so one of them has to be a member.
 
 	Witness          *volume.Witness // That of the cluster, or nil.
 	WitnessAddresses []netip.Addr
@@ -68,7 +69,7 @@ func Place(v *volume.Volume, w World, all []*volume.Volume, wishes Wishes) ([]vo
 	for i := range membersOf(v) {
 		m, isFound := p.best(i < v.Copies)
 		isAwaited := func(n *Node) bool { return n.Topology != "" && !w.Serves(n.Name) }
-		if !isFound && i == 2 && slices.ContainsFunc(w.Sorted(), isAwaited) { // The third member joins when a node is back.
+		if !isFound && i == 2 && !p.lacksReader() && slices.ContainsFunc(w.Sorted(), isAwaited) { // The third member joins when a node is back.
 			break
 		} else if !isFound {
 			return nil, p.refusal(i < v.Copies)
@@ -76,6 +77,10 @@ func Place(v *volume.Volume, w World, all []*volume.Volume, wishes Wishes) ([]vo
 		p.chosen = append(p.chosen, m)
 	}
 	return p.chosen, nil
+}
+
+func (p *placement) lacksReader() bool {
+	return len(p.wishes.Readers) > 0 && !slices.ContainsFunc(p.chosen, func(m volume.Member) bool { return slices.Contains(p.wishes.Readers, m.Node) })
 }
 
 type placement struct {
@@ -142,6 +147,8 @@ func (p *placement) objection(n *Node, withDisk bool) string {
 		return "It is being emptied."
 	case p.v.HasWitness() && p.hostsWitness(n):
 		return "The witness runs there, so it would have two votes. Run the witness on another machine."
+	case len(p.chosen) == membersOf(p.v)-1 && p.lacksReader() && !slices.Contains(p.wishes.Readers, n.Name):
+		return "A clone needs one node with a good copy of its source, and it has none."
 	case n.Report.Copies[p.v.ID] != nil:
 		return "It has not been cleaned of this volume yet."
 	case slices.ContainsFunc(p.chosen, func(m volume.Member) bool { return strings.EqualFold(m.Host, n.Report.Host) }):
@@ -163,15 +170,16 @@ func (p *placement) objection(n *Node, withDisk bool) string {
 
 // objectionToDisk says why a node that answers cannot get a disk, or returns "".
 func (p *placement) objectionToDisk(n *Node) string {
-	if p.v.Phase == volume.Ready && p.v.Group == "" && n.Report.Sector > p.w.sectorOf(p.v) {
+	hasSector := p.v.Phase == volume.Ready || p.v.Sector > 0
+	if hasSector && p.v.Group == "" && n.Report.Sector > p.w.SectorOf(p.v) {
 		return "Its pool has larger sectors than the volume."
 	}
 	return Lack(n, p.all, p.v.Group, volume.DiskSize(p.v.Size))
 }
 
-// sectorOf returns the sector size that a volume shows to its pods.
-func (w World) sectorOf(v *volume.Volume) int {
-	sector := volume.SmallSector
+// SectorOf returns the sector size that a volume shows to its pods.
+func (w World) SectorOf(v *volume.Volume) int {
+	sector := max(volume.SmallSector, v.Sector)
 	for _, m := range v.Members {
 		if c := w.Copy(m.Node, v.ID); c != nil {
 			sector = max(sector, c.Sector)
@@ -186,6 +194,9 @@ func (w World) sectorOf(v *volume.Volume) int {
 // NewSector returns the sector size of a new volume. Our file systems work with large sectors, and then any disk will do. What
 // a pod puts on a raw device may need small ones.
 func NewSector(v *volume.Volume, w World) int {
+	if v.Sector > 0 { // Its data have been written for that.
+		return v.Sector
+	}
 	isLarge := func(m volume.Member) bool {
 		return m.Disk && v.Group == "" && w.Answers(m.Node) && w[m.Node].Report.Sector > volume.SmallSector
 	}

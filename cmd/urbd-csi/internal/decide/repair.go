@@ -68,8 +68,11 @@ func OverdueOf(v *volume.Volume, w World, pods []Pod, t *Timers, patience time.D
 			o.Members = append(o.Members, m.Node)
 		}
 	}
-	isZeroing := func(m volume.Member) bool { return w.Copy(m.Node, v.ID) != nil && w.Copy(m.Node, v.ID).IsZeroing }
-	o.Creation = t.Lasts(v.ID, "", "creating", v.Phase == volume.Creating && !slices.ContainsFunc(v.Members, isZeroing), creationPatience)
+	isAtWork := func(m volume.Member) bool {
+		c := w.Copy(m.Node, v.ID)
+		return c != nil && (c.IsZeroing || c.IsFilling)
+	}
+	o.Creation = t.Lasts(v.ID, "", "creating", v.Phase == volume.Creating && !slices.ContainsFunc(v.Members, isAtWork), creationPatience)
 	return o
 }
 

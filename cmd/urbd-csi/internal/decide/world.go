@@ -9,6 +9,7 @@
 //	drain.go      which nodes must stay, and how one is emptied
 //	rescue.go     how a volume goes on from its last disk
 //	repair.go     what is rebuilt, cleaned and forgotten
+//	archives.go   which node stores a state, and when
 //	condition.go  what people are told
 //
 // No decision can cost a write: a majority elects the Primary, and apply refuses to take the last good copy. Only the

@@ -47,7 +47,7 @@ type Cluster struct {
 	// GuardTemplate names the PodTemplate of the guards. Without one, nothing holds a drain.
 	GuardTemplate string
 
-	nodes, pods, volumes, secrets cache.Indexer
+	nodes, pods, volumes, secrets, archives cache.Indexer
 }
 
 var podIndexers = cache.Indexers{
@@ -97,6 +97,7 @@ func Connect(ctx context.Context, config *rest.Config, namespace string) (*Clust
 	c.nodes = follow("nodes", "", "", &core.Node{}, nil)
 	c.volumes = follow("persistentvolumes", "", "", &core.PersistentVolume{}, nil)
 	c.secrets = follow("secrets", namespace, secretLabel, &core.Secret{}, nil)
+	c.archives = follow("secrets", namespace, archiveLabel, &core.Secret{}, nil)
 	c.pods = follow("pods", "", "", &core.Pod{}, podIndexers)
 	if !cache.WaitForCacheSync(ctx.Done(), filled...) {
 		return nil, fmt.Errorf("the API server has not listed the nodes, pods, volumes and secrets: %w", context.Cause(ctx))
@@ -181,7 +182,11 @@ func (c *Cluster) Claims() map[string]controller.Claim {
 		case spec.ClaimRef == nil || object.(*core.PersistentVolume).Status.Phase == core.VolumeReleased: // Another claim may have that name now.
 			all[spec.CSI.VolumeHandle] = controller.Claim{}
 		default:
-			all[spec.CSI.VolumeHandle] = controller.Claim{Namespace: spec.ClaimRef.Namespace, Name: spec.ClaimRef.Name, UID: string(spec.ClaimRef.UID)}
+			claim := controller.Claim{Namespace: spec.ClaimRef.Namespace, Name: spec.ClaimRef.Name, UID: string(spec.ClaimRef.UID), Class: spec.StorageClassName}
+			if len(spec.AccessModes) > 0 {
+				claim.AccessMode = string(spec.AccessModes[0])
+			}
+			all[spec.CSI.VolumeHandle] = claim
 		}
 	}
 	return all

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/task"
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
 	"github.com/urbd/urbd/internal/jsonform"
 	"github.com/urbd/urbd/internal/release"
@@ -129,6 +130,21 @@ func (c *Client) Do(ctx context.Context, to Target, verb Verb, v *volume.Volume)
 		return fmt.Errorf("%s: %w", to.Node, err)
 	}
 	return r.Body.Close()
+}
+
+// Task gives an agent a task, or asks how far that has come.
+func (c *Client) Task(ctx context.Context, to Target, t *task.Task) (o task.Outcome, _ error) {
+	text, err := jsonform.Marshal(t)
+	if err != nil {
+		return o, err
+	}
+	r, err := c.send(ctx, to, http.MethodPost, "task", text, "")
+	if err != nil {
+		return o, err
+	}
+	defer r.Body.Close()
+	err = jsonform.NewReader(io.LimitReader(r.Body, bodyLimit)).Read(&o)
+	return o, err
 }
 
 // RoutesEnv is the variable in which the relay finds its Routes, as JSON.

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/task"
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
 	"github.com/urbd/urbd/internal/jsonform"
 	"github.com/urbd/urbd/internal/release"
@@ -39,6 +40,7 @@ type Agent interface {
 	Report() (*volume.Report, error)
 	Findings(ctx context.Context) (*volume.Findings, error)
 	Do(ctx context.Context, verb Verb, v *volume.Volume) error
+	Task(ctx context.Context, t *task.Task) (task.Outcome, error)
 	// Health returns what "urbdadm health" says of a volume.
 	Health(ctx context.Context, id string) string
 	// Plan joins a stream to "urbdadm init-node", until either of them ends.
@@ -94,6 +96,16 @@ func handler(node string, a Agent) http.Handler {
 			return nil, err
 		}
 		return nil, a.Do(r.Context(), Verb(r.PathValue("verb")), v)
+	})
+	route("POST /v1/task", func(w http.ResponseWriter, r *http.Request) (any, error) {
+		t := &task.Task{}
+		if err := jsonform.NewReader(http.MaxBytesReader(w, r.Body, bodyLimit)).Read(t); err != nil {
+			return nil, errors.New("the task cannot be read") // The reason might quote the password.
+		}
+		if err := t.Check(); err != nil {
+			return nil, err
+		}
+		return a.Task(r.Context(), t)
 	})
 	route("POST /v1/plan/{id}", func(w http.ResponseWriter, r *http.Request) (any, error) {
 		conn, _, err := http.NewResponseController(w).Hijack() // The relay sends nothing before the next line.

@@ -106,8 +106,6 @@ func NewVolume(q *csi.CreateVolumeRequest) (v *volume.Volume, err error) {
 	switch {
 	case q.Name == "" || len(q.VolumeCapabilities) == 0:
 		return nil, invalid("the name or the volume capabilities are missing")
-	case q.VolumeContentSource != nil:
-		return nil, invalid("urbd makes no volume from a snapshot or from another volume. Leave the claim's dataSource out, and copy the files")
 	case len(q.MutableParameters) > 0:
 		return nil, invalid("urbd has no mutable parameters. Leave the claim's volumeAttributesClassName out")
 	}
@@ -129,12 +127,19 @@ func NewVolume(q *csi.CreateVolumeRequest) (v *volume.Volume, err error) {
 			v.Copies, _ = strconv.Atoi(value)
 		case key == "volumeGroup" && volume.IsGroup(value):
 			v.Group = value
+		case key == everyKey || key == keepKey:
 		case !strings.HasPrefix(key, sidecarPrefix):
-			return nil, invalid(`the class has %q: %q. Give it only the parameters copies, which is "2" or "3", volumeGroup, which is a name of up to 60 letters, and csi.storage.k8s.io/fstype`, key, value)
+			return nil, invalid(`the class has %q: %q. Give it only the parameters copies, which is "2" or "3", volumeGroup, which is a name of up to 60 letters, backupEvery, backupKeep and csi.storage.k8s.io/fstype`, key, value)
 		}
 	}
 	if name := q.Parameters[sidecarPrefix+"pvc/name"]; name != "" {
 		v.Claim = q.Parameters[sidecarPrefix+"pvc/namespace"] + "/" + name
+	}
+	if v.Backup, err = scheduleOf(q.Parameters); err != nil {
+		return nil, err
+	}
+	if v.Source, err = sourceOf(q.VolumeContentSource); err != nil {
+		return nil, err
 	}
 	v.Size, err = Size(q.CapacityRange, v.FS)
 	v.FirstSize = v.Size

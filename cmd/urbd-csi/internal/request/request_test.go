@@ -34,7 +34,7 @@ func TestNewVolume(t *testing.T) {
 		"many writers": {func(q *query) {
 			q.VolumeCapabilities[0].AccessMode.Mode = csi.VolumeCapability_AccessMode_MULTI_NODE_MULTI_WRITER
 		}, 0, codes.InvalidArgument},
-		"a clone":           {func(q *query) { q.VolumeContentSource = &csi.VolumeContentSource{} }, 0, codes.InvalidArgument},
+		"an empty source":   {func(q *query) { q.VolumeContentSource = &csi.VolumeContentSource{} }, 0, codes.InvalidArgument},
 		"one copy":          {func(q *query) { q.Parameters = map[string]string{"copies": "1"} }, 0, codes.InvalidArgument},
 		"a volume group":    {func(q *query) { q.Parameters = map[string]string{"volumeGroup": "vg.0"} }, 1024 * mib, codes.OK},
 		"an option for one": {func(q *query) { q.Parameters = map[string]string{"volumeGroup": "--force"} }, 0, codes.InvalidArgument},

@@ -38,6 +38,7 @@ type Copy struct {
 	DiskSize     int64   `json:"diskSize"`         // It is 0 without a file.
 	IsConfigured bool    `json:"configured"`
 	IsZeroing    bool    `json:"zeroing,omitempty"` // A logical volume is being filled with zeroes.
+	IsFilling    bool    `json:"filling,omitempty"` // The volume is getting the data of its source.
 
 	// The rest is what the daemon says.
 	IsUp         bool            `json:"up"`

@@ -54,6 +54,11 @@ type Volume struct {
 	Copies    int    `json:"copies"`
 	Group     string `json:"group,omitempty"` // The volume group of LVM that has the disks. It is empty for files.
 
+	// Source is the handle of the state, or the id of the volume, whose data take the place of mkfs. Sector is that of the source.
+	Source string    `json:"source,omitempty"`
+	Sector int       `json:"sector,omitempty"`
+	Backup *Schedule `json:"backup,omitempty"` // It is nil without repeated backups.
+
 	Members  []Member `json:"members"`
 	Former   []Member `json:"former,omitempty"`   // These nodes may still have something of the volume.
 	Witness  *Witness `json:"witness,omitempty"`  // It is nil if the volume has never had one.
@@ -110,7 +115,10 @@ func (v *Volume) Port() int { return 17000 + v.Number }
 // Check refuses a record that no controller has written.
 func (v *Volume) Check() error {
 	isNameless := func(m Member) bool { return m.Node == "" || m.Host == "" || !m.Address.IsValid() }
-	if !IsID(v.ID) || v.Number < 0 || v.Number >= Numbers || v.Phase.rank() < 0 || v.Size < Grain || v.Size > MaxSize ||
+	_, isRestored := ParseHandle(v.Source)
+	hasWrongSource := v.Source != "" && !isRestored && !v.IsClone()
+	hasWrongBackup := v.Backup != nil && (v.Backup.Seconds <= 0 || v.Backup.Keep.Check() != nil)
+	if hasWrongSource || hasWrongBackup || !IsID(v.ID) || v.Number < 0 || v.Number >= Numbers || v.Phase.rank() < 0 || v.Size < Grain || v.Size > MaxSize ||
 		v.FS != "" && MinSize(v.FS) == 0 || v.Group != "" && !IsGroup(v.Group) || slices.ContainsFunc(slices.Concat(v.Members, v.Former), isNameless) {
 		return fmt.Errorf("the record of %q has a value that is impossible", v.ID)
 	}
@@ -143,6 +151,9 @@ func (v *Volume) HasDisk(node string) bool {
 	m := v.Member(node)
 	return m != nil && m.Disk
 }
+
+// IsClone reports whether the source is another volume.
+func (v *Volume) IsClone() bool { return IsID(v.Source) }
 
 // HasWitness reports whether the volume shall have a witness.
 func (v *Volume) HasWitness() bool { return v.Witness != nil && v.Witness.Address != "" }

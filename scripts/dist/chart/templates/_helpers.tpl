@@ -47,6 +47,11 @@ csi.urbd.github.io
 {{ if eq (toString (.Values.csi).enabled) "true" }}yes{{ end }}
 {{- end }}
 
+{{/* It is empty unless the cluster knows VolumeSnapshots. Their sidecar does not start without that. */}}
+{{- define "urbd.hasSnapshots" -}}
+{{ if .Capabilities.APIVersions.Has "snapshot.storage.k8s.io/v1" }}yes{{ end }}
+{{- end }}
+
 {{/* The kubelet runs this hook, and a shutdown of the node does not. The file ends with its container. */}}
 {{- define "urbd.stopNotice" -}}
 lifecycle:

@@ -23,6 +23,10 @@ spec:
       # The resources have the node's name and address.
       hostNetwork: true
       hostPID: true
+      {{- if (.Values.csi.backup).location }}
+      # The store may have the name of a Service.
+      dnsPolicy: ClusterFirstWithHostNet
+      {{- end }}
       automountServiceAccountToken: false
       enableServiceLinks: false
       # At a shutdown the agent waits up to 45 s for the pods.

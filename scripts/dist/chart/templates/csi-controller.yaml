@@ -88,11 +88,15 @@ spec:
             {{- end }}
           ports:
             - {name: metrics, containerPort: 9945}
-          {{- with .Values.csi.replicationNetwork }}
-          # The commands that an administrator runs in this container need it too.
+          # The commands that an administrator runs in this container need these too.
           env:
+            {{- with .Values.csi.replicationNetwork }}
             - {name: URBD_CSI_NETWORK, value: {{ . | quote }}}
-          {{- end }}
+            {{- end }}
+            {{- with (.Values.csi.backup).location }}
+            - {name: URBD_CSI_LOCATION, value: {{ . | quote }}}
+            {{- end }}
+            - {name: URBD_CSI_LOCATION_SECRET, value: {{ (.Values.csi.backup).secret | default "urbd-backup" | quote }}}
           {{- include "urbd.unprivileged" . | nindent 10 }}
           terminationMessagePolicy: FallbackToLogsOnError
           resources:
@@ -103,12 +107,17 @@ spec:
             {{- if $witness.address }}
             - {name: witness, mountPath: /witness, readOnly: true}
             {{- end }}
-        {{- range $sidecar, $flags := dict
-          "provisioner" (list "--extra-create-metadata" "--default-fstype=ext4" "--kube-api-qps=50" "--kube-api-burst=100")
-          "resizer" (list "--handle-volume-inuse-error=false") }}
+        {{- $sidecars := dict
+          "provisioner" (list "--retry-interval-max=30s" "--extra-create-metadata" "--default-fstype=ext4" "--kube-api-qps=50" "--kube-api-burst=100")
+          "resizer" (list "--retry-interval-max=30s" "--handle-volume-inuse-error=false") }}
+        {{- if include "urbd.hasSnapshots" . }}
+        {{- /* It learns that a snapshot is ready only by asking again, and each of its workers waits for one cut. */}}
+        {{- $_ := set $sidecars "snapshotter" (list "--retry-interval-max=5s" "--worker-threads=50" "--kube-api-qps=50" "--kube-api-burst=100") }}
+        {{- end }}
+        {{- range $sidecar, $flags := $sidecars }}
         - name: {{ $sidecar }}
           {{- include "urbd.image" $ | nindent 10 }}
-          command: [/usr/sbin/csi-{{ $sidecar }}, --csi-address=/csi/csi.sock, --timeout=120s, --retry-interval-max=30s]
+          command: [/usr/sbin/csi-{{ $sidecar }}, --csi-address=/csi/csi.sock, --timeout=120s]
           args: {{ toJson $flags }}
           {{- include "urbd.unprivileged" $ | nindent 10 }}
           resources:

@@ -1,0 +1,263 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/task"
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
+	"github.com/urbd/urbd/internal/jsonform"
+	"github.com/urbd/urbd/internal/proc/program"
+)
+
+const (
+	// newsPatience is how long a request waits for the cut or the end of a task that has a key.
+	newsPatience = 2 * time.Second
+	// outcomeLasts is how long the agent knows a task that has ended. A controller may have to take over meanwhile.
+	outcomeLasts = 10 * time.Minute
+
+	// cacheDir has a cache of restic for each volume that this node sends, and scratchDir those that last for one task.
+	cacheDir   = volume.Pool + "/cache"
+	scratchDir = cacheDir + "/tasks"
+)
+
+// A job is a task that has a key.
+type job struct {
+	kind   task.Kind
+	volume string // The volume that the task reads or fills.
+	stop   context.CancelFunc
+	news   chan struct{} // It gets a value at the cut.
+	ended  chan struct{}
+
+	mu      sync.Mutex
+	outcome task.Outcome
+}
+
+func (j *job) note(o task.Outcome) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if !o.Cut.IsZero() && j.outcome.Cut.IsZero() {
+		j.news <- struct{}{}
+	}
+	j.outcome = o
+}
+
+func (j *job) last() task.Outcome {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.outcome
+}
+
+// Task carries out a task of the controller, or says how far one with a key has come.
+func (a *Agent) Task(ctx context.Context, t *task.Task) (task.Outcome, error) {
+	switch {
+	case t.Kind == task.Flush:
+		return task.Outcome{IsKnown: true, HasEnded: true}, a.flushVolume(ctx, t.Volume)
+	case t.Key == "" && t.Kind != task.Fill:
+		return a.runTask(ctx, t, func(task.Outcome) {}), nil
+	}
+	j := a.jobOf(t.Key)
+	if j == nil && t.MayBegin {
+		var err error
+		if j, err = a.begin(ctx, t); err != nil {
+			return task.Outcome{}, err
+		}
+	}
+	if j == nil {
+		return task.Outcome{}, nil
+	}
+	select {
+	case <-j.news:
+	case <-j.ended:
+	case <-time.After(newsPatience):
+	}
+	o := j.last()
+	if o.Failure != "" { // The next request may try again.
+		a.jobs.CompareAndDelete(t.Key, j)
+	}
+	return o, nil
+}
+
+func (a *Agent) jobOf(key string) *job {
+	found, _ := a.jobs.Load(key)
+	j, _ := found.(*job)
+	return j
+}
+
+// begin holds the volume's lock only until the job is known. So a long task keeps no pod and no removal waiting.
+func (a *Agent) begin(ctx context.Context, t *task.Task) (*job, error) {
+	if err := a.checkPool(); err != nil {
+		return nil, err
+	}
+	unlock, err := a.locks.Lock(ctx, t.Volume)
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	if j := a.jobOf(t.Key); j != nil {
+		return j, nil
+	}
+	do := a.store
+	switch c := held(t.Volume); {
+	case t.Kind == task.Store && c.IsReady():
+	case t.Kind == task.Fill && c != nil && t.Target.Phase == volume.Creating && !a.isFilling(t.Volume):
+		if do, err = a.fill, checkTurn(t.Target, c); err != nil {
+			return nil, err
+		}
+	default:
+		return nil, fmt.Errorf("%s is in no state for the task %q on this node", t.Volume, t.Kind)
+	}
+	life, stop := context.WithCancel(context.Background())
+	j := &job{kind: t.Kind, volume: t.Volume, stop: stop, news: make(chan struct{}, 1), ended: make(chan struct{}), outcome: task.Outcome{IsKnown: true}}
+	a.jobs.Store(t.Key, j)
+	key := t.Key // The task has the password, and is not kept beyond its end.
+	go func() {
+		defer close(j.ended)
+		defer stop()
+		o := do(life, t, j.note)
+		j.note(o)
+		a.log.Info().Str("volume", j.volume).Str("name", t.Name).Str("failure", o.Failure).Msg(string(j.kind))
+		time.AfterFunc(outcomeLasts, func() { a.jobs.CompareAndDelete(key, j) })
+	}()
+	return j, nil
+}
+
+func endedBy(err error) task.Outcome {
+	o := task.Outcome{IsKnown: true, HasEnded: true}
+	if err != nil {
+		o.Failure = err.Error()
+	}
+	return o
+}
+
+// store waits for a task that an earlier controller has begun, because that may have the repository for itself.
+func (a *Agent) store(ctx context.Context, t *task.Task, note func(task.Outcome)) task.Outcome {
+	unlock, err := a.locks.Lock(ctx, "the repository of "+t.Volume)
+	if err != nil {
+		return endedBy(err)
+	}
+	defer unlock()
+	return a.runTask(ctx, t, note)
+}
+
+// fill takes the place of format for a volume that has a source.
+func (a *Agent) fill(ctx context.Context, t *task.Task, note func(task.Outcome)) task.Outcome {
+	return endedBy(a.writeFirst(ctx, t.Target, func() error {
+		if o := a.runTask(ctx, t, note); o.Failure != "" {
+			return errors.New(o.Failure)
+		}
+		return nil
+	}))
+}
+
+// runTask runs the process of a task. note gets the news before its end.
+func (a *Agent) runTask(ctx context.Context, t *task.Task, note func(task.Outcome)) (last task.Outcome) {
+	t.Node, t.Cache = a.Node, filepath.Join(cacheDir, t.Volume)
+	if t.Kind != task.Store {
+		t.Cache = filepath.Join(scratchDir, rand.Text())
+		defer os.RemoveAll(t.Cache)
+	}
+	var said strings.Builder
+	child := exec.CommandContext(ctx, "/proc/self/exe", task.Command)
+	in, inErr := child.StdinPipe()
+	out, outErr := child.StdoutPipe()
+	child.Args[0], child.Stderr, child.WaitDelay = os.Args[0], &said, stepPatience
+	if err := cmp.Or(inErr, outErr); err != nil {
+		return endedBy(err)
+	}
+	child.Cancel = in.Close // So restic can give its lock up.
+	if err := child.Start(); err != nil {
+		return endedBy(err)
+	}
+	_ = jsonform.Write(in, t) // A process that has not got its task tells no end.
+	for news := jsonform.NewReader(out); !last.HasEnded; {
+		var o task.Outcome
+		if news.Read(&o) != nil {
+			break
+		}
+		if last = o; !o.HasEnded {
+			note(o)
+		}
+	}
+	if err := child.Wait(); !last.HasEnded {
+		last.IsKnown, last.HasEnded, last.Failure = true, true, (&program.Failure{Line: "urbd-csi " + task.Command, Output: said.String(), Err: err}).Error()
+	}
+	return last
+}
+
+func (a *Agent) jobsOf(id string) map[string]*job {
+	found := map[string]*job{}
+	for key, value := range a.jobs.Range {
+		if j := value.(*job); j.volume == id {
+			found[key.(string)] = j
+		}
+	}
+	return found
+}
+
+func (a *Agent) isFilling(id string) bool {
+	for _, j := range a.jobsOf(id) {
+		if j.kind == task.Fill && !j.last().HasEnded {
+			return true
+		}
+	}
+	return false
+}
+
+// endJobs ends the tasks of a volume, and forgets how they have ended.
+func (a *Agent) endJobs(ctx context.Context, id string) error {
+	for key, j := range a.jobsOf(id) {
+		j.stop()
+		select {
+		case <-j.ended:
+			a.jobs.Delete(key)
+		case <-time.After(3 * stepPatience):
+			err := fmt.Errorf("the task %q of %s has not ended yet", j.kind, id)
+			if j.kind == task.Fill { // Its writes may wait for quorum.
+				err = errors.Join(err, adm(ctx, "secondary", "--force", id))
+			}
+			return err
+		}
+	}
+	return nil
+}
+
+// endFill lets a node that goes down give up a volume that it is filling.
+func (a *Agent) endFill(ctx context.Context, id string) error {
+	if !a.isFilling(id) {
+		return nil
+	}
+	return a.endJobs(ctx, id)
+}
+
+// flushVolume has all that the pods of this node have written reach the disks. That may wait for quorum, so only one flush of
+// a volume runs at a time.
+func (a *Agent) flushVolume(ctx context.Context, id string) error {
+	unlock, err := a.locks.Lock(ctx, "the flush of "+id)
+	if err != nil {
+		return err
+	}
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		defer unlock()
+		if device := a.knownDevice(id); device != "" {
+			flush(device)
+		}
+	}()
+	select {
+	case <-ended:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}

@@ -1,0 +1,352 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc/status"
+
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/decide"
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/task"
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
+	"github.com/urbd/urbd/internal/backup/folder"
+)
+
+// This file does what the archives ask for. One job at a time works on each repository, because a pruning keeps all senders
+// out. No job holds the lock of a volume, so a store that is away delays no repair.
+
+const (
+	// choresAtOnce bounds the repeated backups and prunings of one node.
+	choresAtOnce = 2
+	flushLimit   = 90 * time.Second
+)
+
+// editArchive stores what change makes of an archive, if that is anything new.
+func (c *Controller) editArchive(ctx context.Context, id string, change func(*volume.Archive) error) error {
+	unlock, err := c.locks.Lock(ctx, "the archive of "+id)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	a, err := c.cluster.ReadArchive(ctx, id)
+	if err != nil {
+		return err
+	}
+	before := *a
+	a.Snapshots = slices.Clone(a.Snapshots)
+	if err := change(a); err != nil || reflect.DeepEqual(*a, before) {
+		return err
+	}
+	defer c.announceArchive()
+	return c.cluster.StoreArchive(ctx, a)
+}
+
+// editSnapshot is editArchive for a snapshot that is still pending.
+func (c *Controller) editSnapshot(ctx context.Context, h volume.Handle, change func(*volume.Archive, *volume.Snapshot)) error {
+	return c.editArchive(ctx, h.Volume, func(a *volume.Archive) error {
+		s := a.Snapshot(h.Name)
+		if s == nil || !s.IsPending() {
+			return fmt.Errorf("the snapshot %s is not pending any more", h)
+		}
+		change(a, s)
+		return nil
+	})
+}
+
+// archiveNews returns a channel that is closed when an archive has changed, or its job has ended.
+func (c *Controller) archiveNews() <-chan struct{} {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.archiveChanged
+}
+
+func (c *Controller) announceArchive() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	close(c.archiveChanged)
+	c.archiveChanged = make(chan struct{})
+}
+
+// archivesOf returns the archives of the cache by their volumes, and an empty one for each volume that has none.
+func (c *Controller) archivesOf(all []*volume.Volume) map[string]*volume.Archive {
+	archives := map[string]*volume.Archive{}
+	for _, v := range all {
+		archives[v.ID] = &volume.Archive{Volume: v.ID}
+	}
+	for _, a := range c.cluster.Archives() {
+		archives[a.Volume] = a
+	}
+	return archives
+}
+
+// mindArchives begins the jobs that are due, those of the oldest backups first.
+func (c *Controller) mindArchives(term context.Context, w decide.World, all []*volume.Volume, u *usage) {
+	volumes := map[string]*volume.Volume{}
+	for _, v := range all {
+		volumes[v.ID] = v
+	}
+	for _, a := range slices.SortedFunc(maps.Values(u.archives()), func(a, b *volume.Archive) int { return a.Newest.Compare(b.Newest) }) {
+		v := volumes[a.Volume]
+		switch due := decide.ChoresOf(a, v, u.claims[a.Volume].Name != "", time.Now()); {
+		case c.isResting(a.Volume):
+		case slices.ContainsFunc(a.Snapshots, volume.Snapshot.IsPending):
+			c.work(term, a.Volume, c.takeSnapshots)
+		case due.AreDue():
+			node := w.Clerk(a.Sender)
+			if due.Backup {
+				node = decide.Sender(a, v, w)
+			}
+			for slot := range choresAtOnce {
+				c.work(term, a.Volume, c.doChores, fmt.Sprint("chore ", slot, " on ", node))
+			}
+		}
+	}
+}
+
+// isResting reports whether the last job on an archive has failed a short while ago.
+func (c *Controller) isResting(id string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	maps.DeleteFunc(c.setbacks, func(_ string, at time.Time) bool { return time.Since(at) > min(retryPeriod, c.RebuildAfter) })
+	return !c.setbacks[id].IsZero()
+}
+
+// work begins a job on an archive, unless one is running or a key is taken. It notes how the job has ended.
+func (c *Controller) work(term context.Context, id string, job func(context.Context, string) error, keys ...string) {
+	release := c.occupy(append(keys, "archive "+id)...)
+	if release == nil {
+		return
+	}
+	go func() {
+		trouble := ""
+		if err := job(term, id); err != nil {
+			trouble = strings.ReplaceAll(status.Convert(err).Message(), "\n", "; ")
+		}
+		err := c.editArchive(term, id, func(a *volume.Archive) error { a.Trouble = trouble; return nil })
+		if trouble == "" && err == nil {
+			release()
+			c.announceArchive()
+			return
+		}
+		c.log.Warn().Str("volume", id).Err(err).Str("trouble", trouble).Msg("the work on the repository has not ended")
+		c.mu.Lock()
+		c.setbacks[id] = time.Now()
+		c.mu.Unlock()
+		release()
+	}()
+}
+
+// loadArchive reads an archive, and its volume or nil.
+func (c *Controller) loadArchive(ctx context.Context, id string) (*volume.Archive, *volume.Volume, error) {
+	a, err := c.cluster.ReadArchive(ctx, id)
+	if err != nil {
+		return nil, nil, err
+	}
+	found, err := c.cluster.ReadVolumes(ctx, id)
+	if len(found) == 0 {
+		return a, nil, err
+	}
+	return a, found[0], err
+}
+
+// takeSnapshots makes each pending snapshot ready or failed. One stays pending if the store cannot tell whether it has it.
+func (c *Controller) takeSnapshots(ctx context.Context, id string) error {
+	a, err := c.cluster.ReadArchive(ctx, id)
+	if err != nil {
+		return err
+	}
+	for _, name := range a.Names(volume.Snapshot.IsPending) {
+		err = errors.Join(err, c.takeSnapshot(ctx, volume.Handle{Volume: id, Name: name}))
+	}
+	return err
+}
+
+func (c *Controller) takeSnapshot(ctx context.Context, h volume.Handle) error {
+	a, v, err := c.loadArchive(ctx, h.Volume)
+	if err != nil || a.Snapshot(h.Name) == nil {
+		return err
+	}
+	s := *a.Snapshot(h.Name)
+	fail := func(why error, isUnfit bool) error {
+		c.log.Warn().Stringer("snapshot", h).Err(why).Msg("the snapshot has failed")
+		return c.editSnapshot(ctx, h, func(a *volume.Archive, s *volume.Snapshot) {
+			if s.Failure = status.Convert(why).Message(); isUnfit {
+				a.Unfit = s.Node
+			}
+		})
+	}
+	t := task.Task{Kind: task.Store, Key: cmp.Or(s.Task, rand.Text()), Volume: h.Volume, Name: h.Name}
+	if s.Node == "" { // Only the job that names the node begins the task, so no second one can follow a cut.
+		if s.Node, err = c.prepareSnapshot(ctx, a, v, &t); ctx.Err() != nil {
+			return context.Cause(ctx)
+		} else if err != nil {
+			return fail(err, false)
+		}
+		if err := c.editSnapshot(ctx, h, func(a *volume.Archive, stored *volume.Snapshot) {
+			stored.Node, stored.Task, a.Sender = s.Node, t.Key, s.Node
+		}); err != nil {
+			return err
+		}
+	}
+	noteCut := func(o task.Outcome) error {
+		if o.Cut.IsZero() || !s.Cut.IsZero() {
+			return nil
+		}
+		s.Cut = o.Cut
+		return c.editSnapshot(ctx, h, func(_ *volume.Archive, stored *volume.Snapshot) { stored.Cut = o.Cut })
+	}
+	o, err := c.follow(ctx, s.Node, t, noteCut)
+	if err != nil {
+		return err
+	}
+	if !o.IsKnown { // The task may have ended well before it was lost.
+		found, err := c.look(ctx, h, s.Node)
+		if err != nil && !s.Cut.IsZero() {
+			return err
+		} else if found != nil {
+			o = task.Outcome{Cut: found.Time}
+		}
+	}
+	if err := failureOf(s.Node, o); err != nil {
+		return fail(err, o.IsUnfit)
+	}
+	if !s.Cut.IsZero() && !o.Cut.Equal(s.Cut) {
+		return fail(errors.New("the repository has another instant under its name"), false)
+	}
+	if err := cmp.Or(noteCut(o), c.changeRegister(ctx, task.Enter, h.Volume, s.Node)); err != nil {
+		return err
+	}
+	return c.editSnapshot(ctx, h, func(a *volume.Archive, s *volume.Snapshot) { s.IsReady, a.Newest = true, s.Cut })
+}
+
+// prepareSnapshot is prepareStore, and flushes the volume.
+func (c *Controller) prepareSnapshot(ctx context.Context, a *volume.Archive, v *volume.Volume, t *task.Task) (sender string, err error) {
+	if v == nil || v.Phase != volume.Ready {
+		return "", notFound(a.Volume)
+	}
+	w := c.survey()
+	if sender, err = c.prepareStore(ctx, a, v, w, t); err != nil {
+		return "", err
+	}
+	return sender, c.flush(ctx, v, w)
+}
+
+// prepareStore completes a task that stores a state, and returns the node for it.
+func (c *Controller) prepareStore(ctx context.Context, a *volume.Archive, v *volume.Volume, w decide.World, t *task.Task) (sender string, err error) {
+	if sender = decide.Sender(a, v, w); sender == "" {
+		return "", unreadable(v.ID)
+	}
+	claim := c.cluster.Claims()[v.ID]
+	if claim.Name == "" {
+		claim.Namespace, claim.Name, _ = strings.Cut(v.Claim, "/")
+	}
+	t.Description = &task.Description{Namespace: claim.Namespace, Claim: claim.Name, Class: claim.Class, AccessMode: claim.AccessMode, Size: v.Size, FS: v.FS, Sector: w.SectorOf(v)}
+	t.MayBegin = true
+	t.Location, err = c.location(ctx)
+	return sender, err
+}
+
+func unreadable(id string) error {
+	return fmt.Errorf("no node that answers has a good copy of %s, quorum, and an agent of this release. 'urbd-csi health' says more", id)
+}
+
+// flush has the node of a volume's pods write what it has cached.
+func (c *Controller) flush(ctx context.Context, v *volume.Volume, w decide.World) error {
+	user := w.User(v)
+	if user == "" {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, flushLimit)
+	defer cancel()
+	if _, err := c.send(ctx, user, task.Task{Kind: task.Flush, Volume: v.ID}); err != nil {
+		return fmt.Errorf("%s has not flushed %s: %w", user, v.ID, err)
+	}
+	return nil
+}
+
+// doChores also frees room after a backup that has failed, because the store may be full.
+func (c *Controller) doChores(ctx context.Context, id string) error {
+	a, v, err := c.loadArchive(ctx, id)
+	if err != nil {
+		return err
+	}
+	due := decide.ChoresOf(a, v, c.cluster.Claims()[id].Name != "", time.Now())
+	if due.Close {
+		return c.closeArchive(ctx, a, due.Release)
+	}
+	if due.Backup {
+		err = c.backUp(ctx, a, v)
+	}
+	return errors.Join(err, c.releaseSnapshots(ctx, a, due.Release))
+}
+
+func (c *Controller) backUp(ctx context.Context, a *volume.Archive, v *volume.Volume) error {
+	// The next leader comes to the same key, and so follows the same task.
+	t := task.Task{Kind: task.Store, Key: fmt.Sprint(v.ID, " after ", a.Newest.UnixNano()), Volume: v.ID, Keep: &v.Backup.Keep}
+	sender, err := c.prepareStore(ctx, a, v, c.world(), &t)
+	if err == nil {
+		err = c.editArchive(ctx, v.ID, func(a *volume.Archive) error { a.Sender = sender; return nil })
+	}
+	if err != nil {
+		return err
+	}
+	o, err := c.follow(ctx, sender, t, func(task.Outcome) error { return nil })
+	if err = cmp.Or(err, failureOf(sender, o)); err == nil {
+		err = c.changeRegister(ctx, task.Enter, v.ID, sender)
+	}
+	return errors.Join(err, c.editArchive(ctx, v.ID, func(a *volume.Archive) error {
+		if err == nil {
+			a.Newest = o.Cut
+		} else if o.IsUnfit {
+			a.Unfit = sender
+		}
+		return nil
+	}))
+}
+
+// releaseSnapshots keeps the newest state in any case, so that the next snapshot stores only what has changed.
+func (c *Controller) releaseSnapshots(ctx context.Context, a *volume.Archive, names []string) error {
+	if len(names) == 0 {
+		return nil
+	}
+	t := task.Task{Kind: task.Tidy, Volume: a.Volume, Release: names}
+	if a.IsDisposable {
+		t.Keep = &folder.Keep{Last: 1}
+	}
+	if _, err := c.consult(ctx, t, a.Sender); err != nil {
+		return err
+	}
+	return c.editArchive(ctx, a.Volume, func(a *volume.Archive) error { a.Drop(names...); return nil })
+}
+
+// closeArchive ends the archive of a volume that is gone. Repeated backups stay in the location, and so do the snapshots that
+// the archive does not know.
+func (c *Controller) closeArchive(ctx context.Context, a *volume.Archive, names []string) (err error) {
+	isEmpty := false
+	if a.IsDisposable {
+		if isEmpty, err = c.empty(ctx, a.Volume, names, a.Sender); err != nil {
+			return err
+		}
+	}
+	if !isEmpty && len(names) > 0 {
+		return c.releaseSnapshots(ctx, a, names) // The next job forgets the archive.
+	}
+	return c.cluster.ForgetArchive(ctx, a)
+}
+
+// empty removes all states of a volume, unless it has other snapshots than those with some names.
+func (c *Controller) empty(ctx context.Context, id string, names []string, wanted ...string) (isEmpty bool, _ error) {
+	o, err := c.consult(ctx, task.Task{Kind: task.Empty, Volume: id, Release: names}, wanted...)
+	if err != nil || !o.IsEmpty {
+		return false, err
+	}
+	return true, c.changeRegister(ctx, task.Strike, id, wanted...)
+}

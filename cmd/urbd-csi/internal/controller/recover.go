@@ -1,0 +1,194 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"golang.org/x/sync/errgroup"
+	"k8s.io/apimachinery/pkg/api/resource"
+	"sigs.k8s.io/yaml"
+
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/task"
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
+	"github.com/urbd/urbd/internal/proc/program"
+	"github.com/urbd/urbd/internal/prose"
+)
+
+// This file has the commands that go by the location alone, so that they work in a new cluster too.
+
+// A finding is a state in the location.
+type finding struct {
+	volume.Handle
+	state *task.State
+}
+
+func (f finding) claim() string {
+	return f.state.Description.Namespace + "/" + f.state.Description.Claim
+}
+
+// newestStates returns that of each volume in the location, by their claims and then the newest first. The error names the
+// volumes that are left out, because one damaged repository must not hide the others.
+func (c *Controller) newestStates(ctx context.Context) ([]finding, error) {
+	const atOnce = 4
+	o, err := c.consult(ctx, task.Task{Kind: task.Entries})
+	if err != nil {
+		return nil, err
+	}
+	all, errs := make([]finding, len(o.Volumes)), make([]error, len(o.Volumes))
+	var looks errgroup.Group
+	looks.SetLimit(atOnce)
+	for i, id := range o.Volumes {
+		looks.Go(func() error {
+			if s, err := c.look(ctx, volume.Handle{Volume: id}); err != nil {
+				errs[i] = fmt.Errorf("%s is left out: %w", id, err)
+			} else if s != nil {
+				all[i] = finding{volume.Handle{Volume: id, Name: s.Name}, s}
+			}
+			return nil
+		})
+	}
+	_ = looks.Wait() // No look fails.
+	all = slices.DeleteFunc(all, func(f finding) bool { return f.state == nil })
+	slices.SortFunc(all, func(a, b finding) int {
+		return cmp.Or(cmp.Compare(a.claim(), b.claim()), b.state.Time.Compare(a.state.Time))
+	})
+	return all, errors.Join(errs...)
+}
+
+// PrintBackups lists all states of the location.
+func (c *Controller) PrintBackups(ctx context.Context, out io.Writer) error {
+	c.survey()
+	all, err := c.newestStates(ctx)
+	for _, f := range all {
+		o, failure := c.consult(ctx, task.Task{Kind: task.List, Volume: f.Volume})
+		err = errors.Join(err, failure)
+		for _, s := range slices.Backward(o.States) {
+			fmt.Fprintf(out, "%s\t%s\t%s\t%s\n", program.OneLine(f.claim()), prose.Size(uint64(s.Bytes)), volume.Handle{Volume: f.Volume, Name: s.Name}, cmp.Or(strings.Join(s.Snapshots, ","), "-"))
+		}
+	}
+	return err
+}
+
+// Recover prints the objects that bring claims back. what is "all", a namespace, NAMESPACE/CLAIM, or the handle of one state.
+// Each claim gets its newest state otherwise, and remarks go to notes.
+func (c *Controller) Recover(ctx context.Context, what string, out, notes io.Writer) error {
+	c.survey()
+	var all []finding
+	var err error
+	if h, isHandle := volume.ParseHandle(what); isHandle {
+		var s *task.State
+		if s, err = c.look(ctx, h); s != nil {
+			all = []finding{{h, s}}
+		}
+	} else {
+		all, err = c.newestStates(ctx)
+		all = slices.DeleteFunc(all, func(f finding) bool {
+			return what != "all" && what != f.claim() && what != f.state.Description.Namespace
+		})
+	}
+	if len(all) == 0 {
+		return cmp.Or(err, fmt.Errorf("%s has no backup of %q. 'urbd-csi backups' lists what it has", c.Location, what))
+	}
+	namespace := ""
+	for i, f := range all {
+		d := f.state.Description
+		switch {
+		case d.Claim == "":
+			fmt.Fprintf(notes, "%s is left out, because it had no claim.\n", f.Handle)
+			continue
+		case i > 0 && all[i-1].claim() == f.claim():
+			fmt.Fprintf(notes, "%s has also had an older volume. To take that one, run 'urbd-csi recover %s'.\n", program.OneLine(f.claim()), f.Handle)
+			continue
+		case d.Namespace != namespace:
+			namespace = d.Namespace
+			err = errors.Join(err, printObjects(out, object{"apiVersion": "v1", "kind": "Namespace", "metadata": object{"name": namespace}}))
+		}
+		fmt.Fprintf(notes, "%s gets its state of %s.\n", program.OneLine(f.claim()), prose.DateWithZone(f.state.Time.Unix()))
+		err = errors.Join(err, printObjects(out, objectsOf(f)...))
+	}
+	return err
+}
+
+type object = map[string]any
+
+func printObjects(out io.Writer, all ...object) error {
+	for _, o := range all {
+		text, err := yaml.Marshal(o)
+		if err == nil {
+			_, err = fmt.Fprintf(out, "---\n%s", text)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// objectsOf returns a snapshot that stands for a state, and the claim. The deletion of that snapshot leaves the state alone.
+func objectsOf(f finding) []object {
+	const group = "snapshot.storage.k8s.io"
+	d, sum := f.state.Description, sha256.Sum256([]byte(f.Handle.String()))
+	name, mode := fmt.Sprintf("urbd-%x", sum[:10]), "Filesystem"
+	if d.FS == "" {
+		mode = "Block"
+	}
+	snapshot := object{"name": name, "namespace": d.Namespace}
+	claim := object{"accessModes": []string{cmp.Or(d.AccessMode, "ReadWriteOnce")}, "volumeMode": mode,
+		"resources":  object{"requests": object{"storage": resource.NewQuantity(d.Size, resource.BinarySI).String()}},
+		"dataSource": object{"apiGroup": group, "kind": "VolumeSnapshot", "name": name}}
+	if d.Class != "" {
+		claim["storageClassName"] = d.Class
+	}
+	return []object{
+		{"apiVersion": group + "/v1", "kind": "VolumeSnapshotContent", "metadata": object{"name": name}, "spec": object{"driver": volume.Driver, "deletionPolicy": "Retain",
+			"source": object{"snapshotHandle": f.Handle.String()}, "sourceVolumeMode": mode, "volumeSnapshotRef": snapshot}},
+		{"apiVersion": group + "/v1", "kind": "VolumeSnapshot", "metadata": snapshot, "spec": object{"source": object{"volumeSnapshotContentName": name}}},
+		{"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": object{"name": d.Claim, "namespace": d.Namespace}, "spec": claim},
+	}
+}
+
+// Forget deletes all states of a volume that this cluster does not have.
+func (c *Controller) Forget(ctx context.Context, id string, isConfirmed bool, out io.Writer) error {
+	if !volume.IsID(id) {
+		return fmt.Errorf("%q is no volume of urbd. 'urbd-csi backups' has each volume before the @", id)
+	}
+	a, v, err := c.loadArchive(ctx, id)
+	switch {
+	case err != nil:
+		return err
+	case v != nil || len(c.survey().Holders(id)) > 0:
+		return fmt.Errorf("%s still exists, and its backups stay. Delete its claim first", id)
+	case slices.ContainsFunc(c.cluster.Volumes(), func(v *volume.Volume) bool { return v.Phase == volume.Creating && strings.HasPrefix(v.Source, id+"@") }):
+		return fmt.Errorf("a claim is being filled from a state of %s. Wait for that", id)
+	}
+	o, err := c.consult(ctx, task.Task{Kind: task.List, Volume: id})
+	if err != nil {
+		return err
+	}
+	var names []string
+	for _, s := range o.States {
+		names = append(names, s.Snapshots...)
+	}
+	if len(o.States) == 0 {
+		fmt.Fprintf(out, "%s has no states.\n", id)
+	} else {
+		fmt.Fprintf(out, "All states of %s are deleted for good, also for other clusters and for VolumeSnapshots that name them. It has %d, and the newest is of %s.\n",
+			id, len(o.States), prose.DateWithZone(o.States[len(o.States)-1].Time.Unix()))
+	}
+	if !isConfirmed {
+		return errUnconfirmed
+	}
+	if isEmpty, err := c.empty(ctx, id, names); err != nil || !isEmpty {
+		return cmp.Or(err, fmt.Errorf("%s has just got another snapshot, so another cluster has it. Nothing was changed", id))
+	}
+	if a.Version == "" {
+		return nil
+	}
+	return c.cluster.ForgetArchive(ctx, a)
+}

@@ -1,0 +1,183 @@
+package controller
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/container-storage-interface/spec/lib/go/csi"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/request"
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
+)
+
+// This file has CSI's calls on snapshots. They only change the archive's Secret, and archives.go does the work.
+//
+// The sidecar repeats CreateSnapshot until the snapshot is ready, whatever the error is. But it lets a VolumeSnapshot without an
+// id be deleted only after a final code, and then never calls DeleteSnapshot. So such a code needs a snapshot that is not pending.
+
+func snapshotOf(h volume.Handle, s volume.Snapshot) *csi.Snapshot {
+	return &csi.Snapshot{SnapshotId: h.String(), SourceVolumeId: h.Volume, SizeBytes: s.Size, CreationTime: timestamppb.New(s.Cut), ReadyToUse: s.IsReady}
+}
+
+// CreateSnapshot answers when the snapshot is cut, because the application's hooks end then. Further calls tell when it is ready.
+func (s Service) CreateSnapshot(ctx context.Context, q *csi.CreateSnapshotRequest) (*csi.CreateSnapshotResponse, error) {
+	h, err := request.NewSnapshot(q)
+	if err != nil {
+		return nil, err
+	}
+	term := s.leading()
+	if term == nil {
+		return nil, errNotLeading
+	}
+	if err := s.askForSnapshot(ctx, h); err != nil {
+		return nil, request.Later(err)
+	}
+	cut, err := s.awaitCut(ctx, term, h)
+	if err != nil {
+		return nil, request.Later(err)
+	}
+	return &csi.CreateSnapshotResponse{Snapshot: snapshotOf(h, cut)}, nil
+}
+
+func (c *Controller) askForSnapshot(ctx context.Context, h volume.Handle) error {
+	if !volume.IsID(h.Volume) {
+		return notFound(h.Volume)
+	}
+	for _, a := range c.cluster.Archives() {
+		if a.Volume != h.Volume && a.Snapshot(h.Name) != nil {
+			return status.Errorf(codes.AlreadyExists, "a snapshot of %s has this name", a.Volume)
+		}
+	}
+	return c.editArchive(ctx, h.Volume, func(a *volume.Archive) error {
+		if a.Snapshot(h.Name) != nil {
+			return nil
+		}
+		v, err := c.find(ctx, h.Volume)
+		if err != nil {
+			return err
+		} else if c.Location == "" {
+			return errNoLocation
+		}
+		a.Snapshots, a.IsDisposable = append(a.Snapshots, volume.Snapshot{Name: h.Name, Size: v.Size}), v.Backup == nil
+		return nil
+	})
+}
+
+func (c *Controller) awaitCut(ctx, term context.Context, h volume.Handle) (volume.Snapshot, error) {
+	for {
+		changed := c.archiveNews()
+		a, err := c.cluster.ReadArchive(ctx, h.Volume)
+		if err != nil {
+			return volume.Snapshot{}, err
+		}
+		switch s := a.Snapshot(h.Name); {
+		case s == nil || s.IsDeleted:
+			return volume.Snapshot{}, status.Error(codes.Aborted, "a snapshot of this name is being deleted")
+		case s.Failure != "" && s.Cut.IsZero(): // Nothing has been promised, so the next call begins anew.
+			if err := c.editArchive(ctx, h.Volume, func(a *volume.Archive) error { a.Drop(h.Name); return nil }); err != nil {
+				return *s, err
+			}
+			return *s, status.Errorf(codes.FailedPrecondition, "the snapshot has not been cut: %s", s.Failure)
+		case s.Failure != "":
+			return *s, status.Errorf(codes.Internal, "the snapshot was cut, and could not be stored: %s. It never takes a later instant, so delete it and make another", s.Failure)
+		case !s.Cut.IsZero():
+			return *s, nil
+		}
+		c.work(term, h.Volume, c.takeSnapshots)
+		select {
+		case <-changed:
+		case <-time.After(5 * askPeriod):
+		case <-ctx.Done():
+			return volume.Snapshot{}, status.Error(codes.Aborted, "the snapshot waits for the store, or for an earlier snapshot or backup of its volume")
+		}
+	}
+}
+
+// DeleteSnapshot notes the deletion, which is carried out when the store answers. A state of a repeated backup is left to its rule.
+func (s Service) DeleteSnapshot(ctx context.Context, q *csi.DeleteSnapshotRequest) (*csi.DeleteSnapshotResponse, error) {
+	h, isHandle := volume.ParseHandle(q.SnapshotId)
+	switch {
+	case !isHandle || !h.IsSnapshot():
+		return &csi.DeleteSnapshotResponse{}, request.Needs("snapshot id", q.SnapshotId)
+	case !s.IsLeader():
+		return nil, errNotLeading
+	case s.Location == "":
+		return nil, errNoLocation
+	}
+	return &csi.DeleteSnapshotResponse{}, request.Later(s.editArchive(ctx, h.Volume, func(a *volume.Archive) error {
+		if a.Snapshot(h.Name) == nil { // It may be that of another cluster.
+			a.Snapshots = append(a.Snapshots, volume.Snapshot{Name: h.Name, IsReady: true})
+		}
+		a.Snapshot(h.Name).IsDeleted = true
+		return nil
+	}))
+}
+
+func isListed(s volume.Snapshot) bool { return !s.Cut.IsZero() && s.Failure == "" && !s.IsDeleted }
+
+// ListSnapshots describes those that this cluster has made. By its id it finds any state of the location.
+func (s Service) ListSnapshots(ctx context.Context, q *csi.ListSnapshotsRequest) (*csi.ListSnapshotsResponse, error) {
+	if _, isHandle := volume.ParseHandle(q.StartingToken); q.StartingToken != "" && !isHandle {
+		return nil, status.Errorf(codes.Aborted, "%q is no token of this driver", q.StartingToken)
+	}
+	all, err := s.findSnapshots(ctx, q.SnapshotId)
+	if err != nil {
+		return nil, request.Later(err)
+	}
+	slices.SortFunc(all, func(a, b *csi.Snapshot) int { return strings.Compare(a.SnapshotId, b.SnapshotId) })
+	r := &csi.ListSnapshotsResponse{}
+	for _, one := range all {
+		switch {
+		case one.SnapshotId <= q.StartingToken || q.SourceVolumeId != "" && one.SourceVolumeId != q.SourceVolumeId:
+		case q.MaxEntries > 0 && len(r.Entries) == int(q.MaxEntries):
+			r.NextToken = r.Entries[len(r.Entries)-1].Snapshot.SnapshotId
+		default:
+			r.Entries = append(r.Entries, &csi.ListSnapshotsResponse_Entry{Snapshot: one})
+		}
+	}
+	return r, nil
+}
+
+// findSnapshots returns the snapshot with an id, if there is one, or with "" all.
+func (c *Controller) findSnapshots(ctx context.Context, id string) (all []*csi.Snapshot, _ error) {
+	if id == "" {
+		for _, a := range c.cluster.Archives() {
+			for _, name := range a.Names(isListed) {
+				all = append(all, snapshotOf(volume.Handle{Volume: a.Volume, Name: name}, *a.Snapshot(name)))
+			}
+		}
+		return all, nil
+	}
+	h, isHandle := volume.ParseHandle(id)
+	if !isHandle {
+		return nil, nil
+	}
+	a, err := c.cluster.ReadArchive(ctx, h.Volume)
+	if err != nil {
+		return nil, err
+	}
+	if s := a.Snapshot(h.Name); s != nil && isListed(*s) {
+		return []*csi.Snapshot{snapshotOf(h, *s)}, nil
+	} else if s != nil {
+		return nil, nil
+	}
+	found, err := c.look(ctx, h)
+	if found == nil {
+		return nil, err
+	}
+	return []*csi.Snapshot{snapshotOf(h, volume.Snapshot{Size: found.Description.Size, Cut: found.Time, IsReady: true})}, nil
+}
+
+// checkUnread refuses the deletion of a volume whose snapshot is not stored yet.
+func (c *Controller) checkUnread(ctx context.Context, id string) error {
+	a, err := c.cluster.ReadArchive(ctx, id)
+	if err == nil && slices.ContainsFunc(a.Snapshots, func(s volume.Snapshot) bool { return s.IsPending() && !s.IsDeleted }) {
+		return status.Errorf(codes.Unavailable, "a snapshot of %s is still being stored. Wait for that, or delete it", id)
+	}
+	return err
+}

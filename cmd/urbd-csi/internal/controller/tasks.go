@@ -1,0 +1,139 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/link"
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/task"
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
+	"github.com/urbd/urbd/internal/pattern"
+	"github.com/urbd/urbd/internal/pause"
+)
+
+// This file gives tasks to the agents. The controller itself reaches neither a volume's data nor the store.
+
+// The keys of the location's Secret that are no variables for the store.
+const passwordKey, trustedKey = "RESTIC_PASSWORD", "ca.crt"
+
+var (
+	isVariable    = pattern.Lazy(`^[A-Za-z_][A-Za-z0-9_]*$`)
+	isOwnVariable = pattern.Lazy(`^RESTIC_(REPOSITORY|PASSWORD)`)
+
+	errNoLocation = status.Error(codes.FailedPrecondition, "snapshots and backups need a place off the cluster. Name one in the chart's csi.backup.location")
+)
+
+// location reads the Secret anew, so that other keys need no restart.
+func (c *Controller) location(ctx context.Context) (task.Location, error) {
+	l := task.Location{Address: c.Location}
+	if c.Location == "" {
+		return l, errNoLocation
+	}
+	keys, err := c.cluster.ReadSecret(ctx, c.LocationSecret)
+	if err != nil {
+		return l, fmt.Errorf("the Secret that the chart's csi.backup.secret names cannot be read: %w", err)
+	}
+	for _, key := range slices.Sorted(maps.Keys(keys)) {
+		switch value := strings.TrimSpace(string(keys[key])); { // One that was made from a file ends with a newline.
+		case key == trustedKey:
+			l.Trusted = keys[key]
+		case key == passwordKey:
+			l.Password = value
+		case !isVariable().MatchString(key) || isOwnVariable().MatchString(key):
+			return l, fmt.Errorf("the Secret %s has the key %q. Give it only %s, the variables of the store, and %s", c.LocationSecret, key, passwordKey, trustedKey)
+		default:
+			l.Env = append(l.Env, key+"="+value)
+		}
+	}
+	if l.Password == "" {
+		return l, fmt.Errorf("the Secret %s has no %s. Add that key", c.LocationSecret, passwordKey)
+	}
+	return l, nil
+}
+
+// failureOf returns the error of a task that has ended.
+func failureOf(node string, o task.Outcome) error {
+	if o.Failure != "" {
+		return fmt.Errorf("%s: %s", node, o.Failure)
+	}
+	return nil
+}
+
+// send gives a task to the agent of a node, and waits for the answer unless that node falls silent.
+func (c *Controller) send(ctx context.Context, node string, t task.Task) (task.Outcome, error) {
+	n := c.world()[node]
+	if n == nil {
+		return task.Outcome{}, link.Refusal("its Node has been deleted")
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	go c.endAtSilence(ctx, cancel, map[string]link.Target{node: c.target(n)})
+	return c.agents.Task(ctx, c.target(n), &t)
+}
+
+// consult has any node do a task on the location. wanted are the nodes that are taken first.
+func (c *Controller) consult(ctx context.Context, t task.Task, wanted ...string) (o task.Outcome, err error) {
+	if t.Location, err = c.location(ctx); err != nil {
+		return o, err
+	}
+	node := c.world().Clerk(wanted...)
+	if node == "" {
+		return o, errors.New("no agent of this release answers. Look at the pods urbd-csi-agent")
+	}
+	if o, err = c.send(ctx, node, t); err != nil {
+		return o, fmt.Errorf("%s: %w", node, err)
+	}
+	return o, failureOf(node, o)
+}
+
+// changeRegister does one task of the kinds Enter and Strike at a time. Two at once could both make the register.
+func (c *Controller) changeRegister(ctx context.Context, kind task.Kind, id string, wanted ...string) error {
+	unlock, err := c.locks.Lock(ctx, "the register")
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	_, err = c.consult(ctx, task.Task{Kind: kind, Volume: id}, wanted...)
+	return err
+}
+
+// look returns nil if the store answers, and has no such state. Without a name it returns the newest state of the volume.
+func (c *Controller) look(ctx context.Context, h volume.Handle, wanted ...string) (*task.State, error) {
+	o, err := c.consult(ctx, task.Task{Kind: task.Look, Volume: h.Volume, Name: h.Name}, wanted...)
+	if err != nil || len(o.States) == 0 {
+		return nil, err
+	}
+	return &o.States[0], nil
+}
+
+// follow asks for a task with a key until that has ended, and calls note with each answer. An outcome that is not known
+// says that the agent has lost the task, has refused it, or has fallen silent, and its Failure says which.
+func (c *Controller) follow(ctx context.Context, node string, t task.Task, note func(task.Outcome) error) (task.Outcome, error) {
+	for heard := time.Now(); ; {
+		o, err := c.send(ctx, node, t)
+		_, isRefused := errors.AsType[link.Refusal](err)
+		switch t.IsBlank = false; { // The task may have begun, also if no answer has come.
+		case ctx.Err() != nil:
+			return o, context.Cause(ctx)
+		case isRefused || err != nil && time.Since(heard) > silenceLimit:
+			return task.Outcome{Failure: err.Error()}, nil
+		case err != nil:
+			_ = pause.For(ctx, askPeriod)
+			continue
+		case !o.IsKnown:
+			return task.Outcome{Failure: "its agent has been restarted"}, nil
+		}
+		if err := note(o); err != nil || o.HasEnded {
+			return o, err
+		}
+		heard, t.MayBegin = time.Now(), false
+	}
+}

@@ -1,0 +1,94 @@
+package decide
+
+import (
+	"slices"
+	"time"
+
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
+	"github.com/urbd/urbd/internal/prose"
+	"github.com/urbd/urbd/internal/release"
+)
+
+// TakesTasks reports whether a node serves, and its agent is new enough for snapshots.
+func (w World) TakesTasks(node string) bool {
+	return w.Serves(node) && w[node].Report.Level >= release.Level06
+}
+
+// Readers returns the nodes that can give a frozen view of a volume.
+func (w World) Readers(v *volume.Volume) []string {
+	return namesOf(v.Members, func(m volume.Member) bool { return w.isSource(v, m) && w.TakesTasks(m.Node) })
+}
+
+// Sender returns the node that stores the next state of a volume, or "". It stays the same, because any other one has to read
+// all of the volume. The first one is that without the pod, which starts on the first member.
+func Sender(a *volume.Archive, v *volume.Volume, w World) string {
+	readers, user := w.Readers(v), w.User(v)
+	if len(readers) == 0 {
+		return ""
+	}
+	drawbacks := func(node string) []int64 {
+		return []int64{count(node == a.Unfit), count(node != a.Sender), count(node == user), count(node == v.Members[0].Node)}
+	}
+	return slices.MinFunc(readers, func(x, y string) int { return slices.Compare(drawbacks(x), drawbacks(y)) })
+}
+
+// Clerk returns a node for work on the location that needs no volume, or "". The first of wanted that answers is taken,
+// because restic removes only those locks at once that its own machine has left.
+func (w World) Clerk(wanted ...string) string {
+	for _, n := range w.Sorted() {
+		wanted = append(wanted, n.Name)
+	}
+	if i := slices.IndexFunc(wanted, w.TakesTasks); i >= 0 {
+		return wanted[i]
+	}
+	return ""
+}
+
+// Chores are what is due for an archive, beside the snapshots that are pending.
+type Chores struct {
+	Backup  bool
+	Release []string // These snapshots have been deleted.
+	Close   bool     // The volume and all its snapshots are gone.
+}
+
+// AreDue reports whether there are any.
+func (c Chores) AreDue() bool { return c.Backup || len(c.Release) > 0 || c.Close }
+
+// ChoresOf takes nil for a volume that has no Secret. One without a claim has no pod, and needs no further backup.
+func ChoresOf(a *volume.Archive, v *volume.Volume, hasClaim bool, now time.Time) (c Chores) {
+	if slices.ContainsFunc(a.Snapshots, volume.Snapshot.IsPending) {
+		return c
+	}
+	isGone := v == nil || v.Phase == volume.Deleting
+	c.Backup = isBackedUp(v, hasClaim) && now.Sub(a.Newest).Abs() >= v.Backup.Period()
+	// Without its volume, nothing can give a snapshot that has failed another instant.
+	c.Release = a.Names(func(s volume.Snapshot) bool { return s.IsDeleted || isGone && !s.IsReady })
+	c.Close = isGone && a.Version != "" && len(c.Release) == len(a.Snapshots)
+	return c
+}
+
+func isBackedUp(v *volume.Volume, hasClaim bool) bool {
+	return v != nil && v.Backup != nil && v.Phase == volume.Ready && hasClaim
+}
+
+// BackupAge returns for how long the writes to a volume have had no repeated backup. isExpected is false if it shall have none.
+func BackupAge(a *volume.Archive, v *volume.Volume, hasClaim bool, now time.Time) (age time.Duration, isExpected bool) {
+	switch {
+	case !isBackedUp(v, hasClaim):
+		return 0, false
+	case a.Newest.IsZero():
+		return now.Sub(time.Unix(v.Backup.Since, 0)).Abs(), true
+	}
+	return now.Sub(a.Newest).Abs(), true
+}
+
+// LateBackup says that the backup of a volume is too old, or returns "". The text stays the same for as long as that lasts.
+func LateBackup(a *volume.Archive, v *volume.Volume, hasClaim bool, now time.Time) string {
+	switch age, isExpected := BackupAge(a, v, hasClaim, now); {
+	case !isExpected || age <= v.Backup.Patience():
+		return ""
+	case a.Newest.IsZero():
+		return "It has no backup yet."
+	}
+	return "Its newest backup is too old: it is of " + prose.DateWithZone(a.Newest.Unix()) + "."
+}

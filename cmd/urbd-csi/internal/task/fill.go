@@ -1,0 +1,92 @@
+package task
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"time"
+
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
+	"github.com/urbd/urbd/internal/backup/block"
+	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/restore"
+	"github.com/urbd/urbd/internal/pause"
+	"github.com/urbd/urbd/internal/view"
+)
+
+// fill writes a state, or a frozen view of another volume, to a new volume of which this node is Primary. The daemons need not
+// remember that, because no pod gets a volume that is being created.
+func (r *run) fill(ctx context.Context) error {
+	if h, isState := volume.ParseHandle(r.Target.Source); isState {
+		from, err := r.place(h.Volume).Open(ctx, h.Name, io.Discard)
+		if err != nil {
+			return err
+		}
+		defer from.Close()
+		return r.write(ctx, from, from.State().Volumes[0].Size)
+	}
+	frozen, err := view.Open(view.Options{Resource: r.Target.Source, Scratch: volume.Pool, Once: true})
+	if err != nil {
+		return err
+	}
+	defer frozen.Close()
+	from := frozen.Volumes()[0]
+	return r.write(ctx, viewSource{from}, from.Size())
+}
+
+// openPatience is for udev, which has a device open for a moment after its promotion.
+const openPatience = 10 * time.Second
+
+func (r *run) write(ctx context.Context, from restore.Source, size int64) error {
+	resource, err := restore.FindResource(r.Target.ID, io.Discard)
+	if err != nil {
+		return err
+	}
+	whole := folder.Volume{Size: size}
+	targets, err := resource.Open(ctx, []folder.Volume{whole})
+	for began := time.Now(); err != nil && time.Since(began) < openPatience && pause.For(ctx, openPatience/50) == nil; {
+		targets, err = resource.Open(ctx, []folder.Volume{whole})
+	}
+	if err != nil {
+		return err
+	}
+	to := targets[0]
+	if r.IsBlank {
+		to = blankTarget{to}
+	}
+	return errors.Join(restore.Volume(ctx, from, whole, to, r.progress), to.Close())
+}
+
+// A blankTarget has zeroes already.
+type blankTarget struct{ restore.Target }
+
+func (blankTarget) Zero(_, _ int64) error { return nil }
+
+// A viewSource is a restore.Source that reads a frozen view once.
+type viewSource struct{ view.Volume }
+
+func (v viewSource) Read(ctx context.Context, _ int, take func(*block.Batch) error) error {
+	buffer := view.Buffer(block.PerBatch * block.Size)
+	for offset := int64(0); offset < v.Size(); offset += int64(len(buffer)) {
+		length := min(int64(len(buffer)), v.Size()-offset)
+		extent, isHole, err := v.Extent(offset, length)
+		if err == nil && (!isHole || extent < length) {
+			err = v.pass(buffer, offset, length, take)
+		}
+		if err = errors.Join(err, context.Cause(ctx)); err != nil {
+			return err
+		}
+		v.Release(offset + length)
+	}
+	return nil
+}
+
+// pass hands on a range, unless all of it is zeroes.
+func (v viewSource) pass(buffer []byte, offset, length int64, take func(*block.Batch) error) error {
+	if _, err := v.ReadAt(buffer[:length], offset); err != nil || bytes.Count(buffer[:length], []byte{0}) == int(length) {
+		return err
+	}
+	run := block.Run{First: offset / block.Size, Count: block.Count(length)}
+	return take(&block.Batch{Runs: []block.Run{run}, Data: buffer[:run.Count*block.Size], Hashes: make([]block.Hash, run.Count)}) // A restore looks at no hash.
+}

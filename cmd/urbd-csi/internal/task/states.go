@@ -1,0 +1,169 @@
+package task
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
+	"github.com/urbd/urbd/internal/backup"
+	"github.com/urbd/urbd/internal/backup/farcopy"
+	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/restic"
+	"github.com/urbd/urbd/internal/stored"
+	"github.com/urbd/urbd/internal/view"
+)
+
+// This file has the tasks on the location. That has a repository for each volume, which is named by the volume's id, and one
+// that lists them.
+
+// These names are part of every location.
+const (
+	registerName    = "register"
+	descriptionName = "claim.json" // An attachment of each state.
+)
+
+var descriptions = stored.Kind{Next: "Choose another state"}
+
+func (r *run) repository(name string) *restic.Repository {
+	l := r.Location
+	return &restic.Repository{Location: strings.TrimSuffix(l.Address, "/") + "/" + name, Password: l.Password, Env: l.Env}
+}
+
+func (r *run) place(id string) backup.Place {
+	repository := r.repository(id)
+	return backup.Place{Restic: repository.Location, Keys: &farcopy.Keys{Password: repository.Password, Env: repository.Env}}
+}
+
+func (r *run) store(ctx context.Context) error {
+	description, err := descriptions.Encode(r.Description)
+	if err != nil {
+		return err
+	}
+	isSnapshot, isCut := r.Name != "", false
+	o := backup.Options{Resource: r.Volume, Node: r.Node, Place: r.place(r.Volume), Keep: r.Keep, AnyDate: true, Snapshot: r.Name, IsUrgent: isSnapshot,
+		Attachments: map[string][]byte{descriptionName: description}, Scratch: volume.Pool}
+	o.OpenView = func(o view.Options) (view.Source, error) {
+		if isCut {
+			return nil, errors.New("the frozen view was lost before all of it was stored")
+		}
+		o.Force = false
+		return view.Open(o)
+	}
+	o.Admitted = func(instant time.Time) {
+		if isCut = isSnapshot; isCut {
+			r.tell(func(o *Outcome) { o.Cut = instant })
+		}
+	}
+	result, err := backup.Run(ctx, o)
+	if !isCut && (errors.Is(err, backup.ErrForeign) || errors.Is(err, folder.ErrOlder)) {
+		// The repository has the volume's id, and the view has quorum. So the volume has been rescued, or has had more generations
+		// than a disk remembers. A state with writes that the volume has lost is pinned.
+		o.Force = true
+		result, err = backup.Run(ctx, o)
+	}
+	if err != nil && isSnapshot && !isCut && result.FolderID != "" { // An earlier task may have stored the snapshot.
+		if s, _ := r.find(ctx, r.Volume, r.Name); s != nil {
+			result.Newest, err = s.Time, nil
+		}
+	}
+	if err == nil {
+		r.tell(func(o *Outcome) { o.Cut = result.Newest })
+	}
+	return err
+}
+
+func stateOf(s folder.State) State {
+	return State{Name: s.Name(), Snapshots: s.Snapshots(), Time: s.Time, Bytes: s.Volumes[0].Size}
+}
+
+// find returns nil if the store answers, and has no such state.
+func (r *run) find(ctx context.Context, id, name string) (*State, error) {
+	place := r.place(id)
+	from, failure := place.Open(ctx, name, io.Discard)
+	if failure != nil {
+		l, err := place.Look(ctx, io.Discard)
+		if _, missing := folder.Choose(l.States, name); err == nil && missing != nil {
+			return nil, nil
+		}
+		return nil, failure
+	}
+	defer from.Close()
+	s := stateOf(from.State())
+	files, err := from.Attachments()
+	if err == nil {
+		err = descriptions.Decode(descriptionName+" of the state "+s.Name, files[descriptionName], &s.Description)
+	}
+	return &s, err
+}
+
+func (r *run) look(ctx context.Context) error {
+	s, err := r.find(ctx, r.Volume, r.Name)
+	if s != nil {
+		r.tell(func(o *Outcome) { o.States = []State{*s} })
+	}
+	return err
+}
+
+func (r *run) list(ctx context.Context) error {
+	l, err := r.place(r.Volume).Look(ctx, io.Discard)
+	r.tell(func(o *Outcome) {
+		for _, s := range l.States {
+			o.States = append(o.States, stateOf(s))
+		}
+	})
+	return err
+}
+
+func (r *run) tidy(ctx context.Context) error {
+	place := r.place(r.Volume)
+	l, err := place.List(ctx, io.Discard)
+	if errors.Is(err, folder.ErrNoCatalog) { // That ends the deletion only if the rest of the location is there.
+		if _, err = r.repository(registerName).Entries(ctx); errors.Is(err, folder.ErrNoCatalog) {
+			return fmt.Errorf("%s has no backups at all. Check the store, and the chart's csi.backup.location", r.Location.Address)
+		}
+		return err
+	}
+	for _, s := range l.States {
+		for _, name := range s.Snapshots() {
+			if err == nil && slices.Contains(r.Release, name) {
+				err = place.Release(ctx, name, folder.SnapshotHolder(name), io.Discard)
+			}
+		}
+	}
+	if err == nil {
+		_, err = place.Tend(ctx, backup.Care{Keep: r.Keep, Frees: true}, io.Discard)
+	}
+	return err
+}
+
+func (r *run) empty(ctx context.Context) error {
+	isEmpty, err := r.repository(r.Volume).Empty(ctx, func(s folder.State) bool {
+		return slices.ContainsFunc(s.Snapshots(), func(name string) bool { return !slices.Contains(r.Release, name) })
+	})
+	r.tell(func(o *Outcome) { o.IsEmpty = isEmpty })
+	return err
+}
+
+func (r *run) entries(ctx context.Context) error {
+	names, err := r.repository(registerName).Entries(ctx)
+	if errors.Is(err, folder.ErrNoCatalog) {
+		return nil
+	}
+	r.tell(func(o *Outcome) {
+		o.Volumes = slices.DeleteFunc(names, func(id string) bool { return !volume.IsID(id) })
+	})
+	return err
+}
+
+func (r *run) enter(ctx context.Context) error {
+	return r.repository(registerName).Enter(ctx, r.Volume)
+}
+
+func (r *run) strike(ctx context.Context) error {
+	return r.repository(registerName).Strike(ctx, r.Volume)
+}

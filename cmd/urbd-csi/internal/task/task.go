@@ -1,0 +1,114 @@
+// Package task has the work on volumes' data and on their repositories.
+//
+//	controller --link--> agent --runs--> urbd-csi task: Serve --> packages backup, restore and view --> restic
+//
+// Each task has a process of its own, which ends with its agent. So an idle agent stays small. The password and the keys come
+// with the task, and are in no file of a node.
+package task
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
+	"github.com/urbd/urbd/internal/backup/folder"
+)
+
+// Command is the verb of urbd-csi that calls Serve.
+const Command = "task"
+
+// A Kind says what a task does. Each may be repeated.
+type Kind string
+
+// The kinds.
+const (
+	Flush Kind = "flush" // writes what the kernel has cached of Volume; the agent does that itself
+	Store Kind = "store" // adds a state to the repository of Volume, which is the snapshot Name unless that is empty
+	Fill  Kind = "fill"  // gives Target the data of its source
+
+	Look  Kind = "look"  // finds the state Name, or with "" the newest one
+	List  Kind = "list"  // finds all states, without their descriptions
+	Tidy  Kind = "tidy"  // takes the names in Release from their states, and frees the room of all that Keep does not keep
+	Empty Kind = "empty" // removes all states, unless one is a snapshot whose name is not in Release
+
+	Entries Kind = "entries" // finds the volumes in the register
+	Enter   Kind = "enter"   // adds Volume to the register
+	Strike  Kind = "strike"  // takes it out
+)
+
+// A Location is where the repositories are, with what opens them.
+type Location struct {
+	Address  string   `json:"address"` // As restic's --repo takes it.
+	Password string   `json:"password"`
+	Env      []string `json:"env,omitempty"`     // The keys of the store, as NAME=VALUE.
+	Trusted  []byte   `json:"trusted,omitempty"` // The certificates of a private authority, in PEM.
+}
+
+// A Task is a request to an agent.
+type Task struct {
+	Kind Kind `json:"kind"`
+	// A task with a Key outlasts its request. Each further request with that key asks how far it has come. A task without one
+	// is answered when it has ended.
+	Key      string `json:"key,omitempty"`
+	MayBegin bool   `json:"mayBegin,omitempty"` // The task is begun if the agent knows none with its key.
+
+	Location    Location       `json:"location"`
+	Volume      string         `json:"volume,omitempty"`
+	Name        string         `json:"name,omitempty"`
+	Description *Description   `json:"description,omitempty"`
+	Keep        *folder.Keep   `json:"keep,omitempty"` // If it is not nil, it is the repository's rule from now on.
+	Release     []string       `json:"release,omitempty"`
+	Target      *volume.Volume `json:"target,omitempty"`
+	IsBlank     bool           `json:"blank,omitempty"` // Nothing has been written to Target yet, so it has zeroes.
+
+	// The agent sets these.
+	Node  string `json:"node,omitempty"`
+	Cache string `json:"cache,omitempty"` // The folder of restic's cache.
+}
+
+// Check refuses a task that no controller has made.
+func (t *Task) Check() error {
+	hasTarget := t.Target != nil && t.Target.Check() == nil && t.Target.ID == t.Volume && t.Target.Source != ""
+	if !volume.IsID(t.Volume) && (t.Kind != Entries || t.Volume != "") || t.Kind == Fill && !hasTarget {
+		return fmt.Errorf("the task %q has a value that is impossible", t.Kind)
+	}
+	return nil
+}
+
+// An Outcome says how far a task has come.
+type Outcome struct {
+	IsKnown  bool   `json:"known"` // The agent has begun the task, and has not been restarted since.
+	HasEnded bool   `json:"ended,omitempty"`
+	Failure  string `json:"failure,omitempty"`
+	IsUnfit  bool   `json:"unfit,omitempty"` // Another node may not fail.
+
+	Done  int64     `json:"done,omitempty"` // Both are in bytes.
+	Total int64     `json:"total,omitempty"`
+	Cut   time.Time `json:"cut,omitzero"` // The instant of the state that Store adds.
+
+	States  []State  `json:"states,omitempty"`
+	Volumes []string `json:"volumes,omitempty"`
+	IsEmpty bool     `json:"empty,omitempty"`
+}
+
+// A State is one in the repository of a volume.
+type State struct {
+	Name      string    `json:"name"`
+	Snapshots []string  `json:"snapshots,omitempty"`
+	Time      time.Time `json:"time"`
+	Bytes     int64     `json:"bytes"` // A logical volume may have a little more than the size in the description.
+
+	Description Description `json:"description"`
+}
+
+// A Description is stored with each state. It has all that another cluster needs to make the claim again.
+type Description struct {
+	Namespace  string `json:"namespace,omitempty"`
+	Claim      string `json:"claim,omitempty"`
+	Class      string `json:"class,omitempty"`
+	AccessMode string `json:"accessMode,omitempty"`
+
+	Size   int64  `json:"size"`
+	FS     string `json:"fs,omitempty"` // It is empty for a raw block device.
+	Sector int    `json:"sector"`
+}

@@ -1,0 +1,125 @@
+package volume
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urbd/urbd/internal/backup/farcopy"
+	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/pattern"
+)
+
+// A Handle names a state in the repository of a volume. Its text is CSI's id of a snapshot. It needs nothing of the cluster
+// that has made it, so it also opens in another one.
+type Handle struct {
+	Volume string
+	Name   string // That of a snapshot, or the name that the state has by its instant and its number.
+}
+
+func (h Handle) String() string { return h.Volume + "@" + h.Name }
+
+var (
+	isSnapshotName = pattern.Lazy(`^(snapshot-[0-9a-f-]{36}|s-[0-9a-f]{32})$`)
+	isStateName    = pattern.Lazy(`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{6}Z-[0-9]{1,18}$`)
+)
+
+// ParseHandle reads what String returns.
+func ParseHandle(text string) (_ Handle, isHandle bool) {
+	id, name, _ := strings.Cut(text, "@")
+	h := Handle{id, name}
+	return h, IsID(id) && (h.IsSnapshot() || isStateName().MatchString(name))
+}
+
+// IsSnapshot reports whether the name keeps the state. Any other state goes by the rule of its repeated backup.
+func (h Handle) IsSnapshot() bool { return isSnapshotName().MatchString(h.Name) }
+
+// SnapshotNameFor returns what the repository calls the snapshot that has a name in CSI, which may be any text.
+func SnapshotNameFor(name string) string {
+	if isSnapshotName().MatchString(name) && strings.HasPrefix(name, "snapshot-") {
+		return name
+	}
+	sum := sha256.Sum256([]byte(name))
+	return fmt.Sprintf("s-%x", sum[:16])
+}
+
+// A Schedule is the repeated backup of a volume.
+type Schedule struct {
+	Seconds int64       `json:"seconds"` // The period.
+	Keep    folder.Keep `json:"keep"`
+	Since   int64       `json:"since"` // When the volume was asked for, in seconds since 1970.
+}
+
+// Period is the time from the instant of one state to the beginning of the next backup.
+func (s *Schedule) Period() time.Duration { return time.Duration(s.Seconds) * time.Second }
+
+// Patience is the age from which the newest state is too old.
+func (s *Schedule) Patience() time.Duration {
+	return (&farcopy.Schedule{Seconds: s.Seconds}).Patience()
+}
+
+// An Archive is what the controller knows of the repository of one volume. It has a Secret of its own, because it outlasts
+// the volume.
+type Archive struct {
+	Volume string `json:"volume"`
+	// IsDisposable says that the repository is there only for snapshots. It is emptied when they and the volume are gone.
+	IsDisposable bool       `json:"disposable,omitempty"`
+	Snapshots    []Snapshot `json:"snapshots,omitempty"` // In the order in which they were asked for.
+
+	Newest  time.Time `json:"newest,omitzero"`   // The instant of the last state that was stored.
+	Sender  string    `json:"sender,omitempty"`  // The node that was last asked for a state. Its daemon notes what changes.
+	Unfit   string    `json:"unfit,omitempty"`   // The node that was last found unfit for that.
+	Trouble string    `json:"trouble,omitempty"` // Why the last work on the repository has failed.
+
+	Version string `json:"-"` // That of the Secret. It is empty if there is none.
+}
+
+// A Snapshot is asked for, then cut, and then ready or failed.
+type Snapshot struct {
+	Name string `json:"name"`
+	Size int64  `json:"size,omitempty"` // That of the volume.
+	// Node is asked to store the snapshot, in the task with the key Task. Both are set before that.
+	Node string `json:"node,omitempty"`
+	Task string `json:"task,omitempty"`
+	// Cut is the instant. It is set before Kubernetes hears of it, and the snapshot never gets another one.
+	Cut       time.Time `json:"cut,omitzero"`
+	IsReady   bool      `json:"ready,omitempty"`
+	Failure   string    `json:"failure,omitempty"`
+	IsDeleted bool      `json:"deleted,omitempty"` // The repository may still have it.
+}
+
+// IsPending reports whether the snapshot is neither ready nor failed.
+func (s Snapshot) IsPending() bool { return !s.IsReady && s.Failure == "" }
+
+// Snapshot returns the snapshot with a name, or nil.
+func (a *Archive) Snapshot(name string) *Snapshot {
+	if i := slices.IndexFunc(a.Snapshots, func(s Snapshot) bool { return s.Name == name }); i >= 0 {
+		return &a.Snapshots[i]
+	}
+	return nil
+}
+
+// Names returns those of the snapshots that fit.
+func (a *Archive) Names(fits func(Snapshot) bool) (names []string) {
+	for _, s := range a.Snapshots {
+		if fits(s) {
+			names = append(names, s.Name)
+		}
+	}
+	return names
+}
+
+// Drop takes snapshots out.
+func (a *Archive) Drop(names ...string) {
+	a.Snapshots = slices.DeleteFunc(a.Snapshots, func(s Snapshot) bool { return slices.Contains(names, s.Name) })
+}
+
+// Check refuses an archive that no controller has written.
+func (a *Archive) Check() error {
+	if !IsID(a.Volume) || slices.ContainsFunc(a.Snapshots, func(s Snapshot) bool { return !isSnapshotName().MatchString(s.Name) }) {
+		return fmt.Errorf("the archive of %q has a value that is impossible", a.Volume)
+	}
+	return nil
+}
