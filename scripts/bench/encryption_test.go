@@ -2,53 +2,105 @@ package main
 
 import (
 	"fmt"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/urbd/urbd/scripts/gotool"
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-// encryptionLoads are measured in real time, because encryption costs CPU time and no waits.
-var encryptionLoads = []struct {
-	title   string
-	gigabit bool
+// This file measures what the CPU limits: clusters on disks in memory, with the encryption and the checksums that init gives.
+
+var cpuLoads = []struct {
+	title string
 	workload
 }{
-	{"4 KiB write", false, fioLoad("small", "randwrite", "4k", 1)},
-	{"32 of those at once", false, fioLoad("many", "randwrite", "4k", 32)},
-	{"stream", false, fioLoad("stream", "write", "1m", 8)},
-	{"stream over gigabit", true, fioLoad("gigabit", "write", "1m", 8)},
+	{"1 MiB write, 8 at once", fioLoad("stream", "write", "1m", 8)},
+	{"1 MiB write", fioLoad("large", "write", "1m", 1)},
+	{"4 KiB write, 32 at once", fioLoad("many", "randwrite", "4k", 32)},
+	{"4 KiB write", fioLoad("small", "randwrite", "4k", 1)},
+	{"write and flush", fioLoad("commit", "randwrite", "4k", 1, "--fsync=1")},
 }
 
-// measureEncryption has a pair on disks in memory write in clear and encrypted, in turns, and returns the table.
-func measureEncryption(t *testing.T) string {
-	c := native.New(t, native.Options{NoTimeouts: true})
-	primary := c.Nodes[0]
-	primary.Run("urbdadm", "primary", native.Resource)
-	s := &server{name: "urbd", socket: primary.Socket(native.Minor(0, 0)), pids: []int{primary.Daemon().Pid(), c.Nodes[1].Daemon().Pid()}}
+// cpuSubject is a cluster of three nodes, whose first one is Primary.
+type cpuSubject struct {
+	server
+	engines threads // Of the Primary, and of a Secondary with a disk.
+}
+
+// cpuSample has requests per second, and µs of CPU time for each: of both threads, and of all daemons.
+type cpuSample [4]float64
+
+func newCPUSubject(t *testing.T, name string, disks int, o native.Options) *cpuSubject {
+	o.Nodes, o.NoTimeouts = []string{"alpha", "beta", "gamma"}, true
+	o.Diskless = o.Nodes[disks:]
+	c := native.New(t, o)
+	c.Nodes[0].Run("urbdadm", "primary", native.Resource)
+	s := &cpuSubject{server: server{name: name, socket: c.Nodes[0].Socket(native.Minor(0, 0))}}
+	c.Each(func(n *native.Node) { s.pids = append(s.pids, n.Daemon().Pid()) })
+	for _, pid := range s.pids[:2] {
+		if err := await(t.Context(), "the thread of an engine", func() bool { return s.engines.findNext(pid) }); err != nil {
+			t.Fatal(err)
+		}
+	}
 	s.fill(t)
-	var r results
-	const inClear, encrypted = "tls no;", ""
-	for range bench.rounds {
-		for _, net := range []string{inClear, encrypted} {
-			c.Adjust(func(o *native.Options) { o.Net = net })
-			for _, load := range encryptionLoads {
-				if load.gigabit {
-					primary.Run("tc", "qdisc", "add", "dev", "eth0", "root", "tbf", "rate", "1gbit", "burst", "512k", "latency", "100ms")
-				}
-				r.add(block{}, load.workload, net, s.measure(t, load.workload))
-				if load.gigabit {
-					primary.Run("tc", "qdisc", "del", "dev", "eth0", "root")
+	return s
+}
+
+func (s *cpuSubject) sample(t *testing.T, w workload) cpuSample {
+	before, all := s.engines.times(), s.cpu()
+	x := s.measure(t, w)
+	after, each := s.engines.times(), 1000*x.Each/float64(s.cpu()-all)
+	return cpuSample{x.Value, (after[0] - before[0]) * each, (after[1] - before[1]) * each, x.Each}
+}
+
+// measureEncryption has this tree, release 0.5, and a plain cluster without encryption and checksums write in turns. It returns the table.
+func measureEncryption(t *testing.T) string {
+	t.Setenv("URBD_POLL_US", "0") // A thread that polls takes all the time that it gets.
+	var b strings.Builder
+	b.WriteString("| disks | load | | requests a second | Primary's thread, µs | a Secondary's thread, µs | all daemons, µs |\n")
+	b.WriteString(strings.Repeat("| --- ", 7) + "|\n")
+	subjects := []struct {
+		name string
+		native.Options
+	}{
+		{"urbd", native.Options{Checksums: true}},
+		{"0.5", native.Options{Checksums: true, Program: filepath.Join(native.Release(t, gotool.Release05), "urbd")}},
+		{"plain", native.Options{Net: "tls no;"}},
+	}
+	for _, disks := range []int{2, 3} {
+		samples := map[string][]cpuSample{}
+		for range bench.rounds {
+			for _, subject := range subjects {
+				t.Run(fmt.Sprint(disks, "-", subject.name), func(t *testing.T) {
+					s := newCPUSubject(t, subject.name, disks, subject.Options)
+					for _, load := range cpuLoads {
+						samples[load.name+s.name] = append(samples[load.name+s.name], s.sample(t, load.workload))
+					}
+				})
+			}
+		}
+		for _, load := range cpuLoads {
+			for _, subject := range subjects {
+				if all := samples[load.name+subject.name]; all != nil {
+					fmt.Fprintf(&b, "| %d | %s | %s |%s\n", disks, load.title, subject.name, mediansOf(all))
 				}
 			}
 		}
 	}
-	var b strings.Builder
-	b.WriteString("| | in clear | encrypted | share | CPU time of both daemons for a write |\n| --- | --- | --- | --- | --- |\n")
-	for _, load := range encryptionLoads {
-		without, with := r.find("", "", load.name, inClear), r.find("", "", load.name, encrypted)
-		fmt.Fprintf(&b, "| %s | %s %s | %s %[3]s | %[5]s | %s µs and %s µs |\n", load.title, number(without.median(value)), load.unit,
-			number(with.median(value)), times(with.median(value)/without.median(value)), number(without.median(each)), number(with.median(each)))
-	}
 	return b.String()
+}
+
+func mediansOf(samples []cpuSample) (cells string) {
+	for column := range len(cpuSample{}) {
+		var all []float64
+		for _, s := range samples {
+			all = append(all, s[column])
+		}
+		slices.Sort(all)
+		cells += " " + number(all[len(all)/2]) + " |"
+	}
+	return cells
 }

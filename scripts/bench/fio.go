@@ -20,6 +20,9 @@ type sample struct {
 	Ctxt  float64 // context switches per operation
 
 	Each float64 // µs of CPU time of the servers per operation, in the native bench
+
+	Threads []float64 `json:",omitempty"` // The µs of CPU time per operation of each node's engine, in a mesh.
+	ops     float64
 }
 
 // fioResult is the part of fio's JSON that counts.
@@ -58,7 +61,8 @@ func fio(ctx context.Context, w workload, dev string, d time.Duration) (sample, 
 		return sample{}, fmt.Errorf("fio on %s: %w\n%s", dev, err, text)
 	}
 	s, job := r.sample(w), &r.Jobs[0]
-	s.CPU, s.Busy, s.Ctxt = l.of(job.Read.Size+job.Write.Size, job.Read.N+job.Write.N)
+	s.ops = job.Read.N + job.Write.N
+	s.CPU, s.Busy, s.Ctxt = l.of(job.Read.Size+job.Write.Size, s.ops)
 	return s, nil
 }
 

@@ -31,6 +31,9 @@ type play struct {
 
 // inside measures everything that was asked for.
 func inside(ctx context.Context, o options) error {
+	if err := try(ctx, "modprobe", "-a", "tls", "gcm", "aesni-intel"); err != nil {
+		return err
+	}
 	if strings.HasPrefix(o.run, slowPrefix) {
 		return slowInside(ctx, o)
 	}
@@ -95,7 +98,7 @@ func (m *play) setup(medium string) error {
 		}
 	}
 	if m.wants("urbd") {
-		if m.urbd, err = newURBDPair(m.ctx, m.o.play, pairConfig{disks: disks[3:5], mask: m.o.mask}); err != nil {
+		if m.urbd, err = newURBDPair(m.ctx, m.o, pairConfig{disks: disks[3:5], mask: m.o.mask}); err != nil {
 			return err
 		}
 	}
@@ -231,7 +234,16 @@ func (m *play) block(b block) error {
 
 func (m *play) measure(w workload, s subject) (sample, error) {
 	if w.measure == nil {
-		return fio(m.ctx, w, s.device(), m.o.time)
+		var engines threads
+		if t, ok := s.(*mesh); ok {
+			engines = t.engines
+		}
+		before := engines.times()
+		x, err := fio(m.ctx, w, s.device(), m.o.time)
+		for i, after := range engines.times() {
+			x.Threads = append(x.Threads, (after-before[i])/x.ops)
+		}
+		return x, err
 	}
 	v, err := w.measure(m, s.(pair))
 	return sample{Value: v}, err

@@ -35,7 +35,7 @@ func (m *play) setupLarge() (err error) {
 		}
 	}
 	if m.wants("urbd") {
-		m.urbd, err = newURBDPair(m.ctx, m.o.play, pairConfig{disks: m.loops[2:], mask: m.o.mask})
+		m.urbd, err = newURBDPair(m.ctx, m.o, pairConfig{disks: m.loops[2:], mask: m.o.mask})
 	}
 	return err
 }

@@ -57,6 +57,7 @@ type options struct {
 	timeout  time.Duration
 	verbose  bool
 	profile  bool
+	plain    bool   // urbd has neither encryption nor checksums, as the kernel.
 	nine     bool   // beside DRBD 9
 	release  string // An older commit of urbd to compare this tree with, in place of kernel DRBD.
 
@@ -87,6 +88,7 @@ func main() {
 	flag.DurationVar(&o.timeout, "timeout", 30*time.Minute, "give up after this time")
 	flag.BoolVar(&o.verbose, "v", false, "print every measurement")
 	flag.BoolVar(&o.profile, "profile", false, "leave a profile of the whole guest beside the tables, for each of fio's workloads (needs perf)")
+	flag.BoolVar(&o.plain, "plain", false, "in a guest, give urbd neither encryption nor checksums, as kernel DRBD has none")
 	flag.BoolVar(&o.nine, "drbd9", false, "beside DRBD 9, whose modules are in "+modules9Env+"; MEDIUM is two or three, the nodes, quorum for three with quorum majority, or client for a Primary without a disk")
 	flag.StringVar(&o.release, "release", "", "beside the urbd of this `commit`, in the same guest; MEDIUM is as with -drbd9")
 	flag.BoolVar(&o.native, "native", os.Getenv("NATIVE") != "", "measure on this machine, beside QEMU's replication in user space; make bench NATIVE=1 does")

@@ -33,6 +33,11 @@ type mesh struct {
 	minor int    // of the first node, the Primary
 	nodes int
 	end   func() error
+
+	// These are urbd's.
+	metaFlag, peerFlag string
+	pid                int
+	engines            threads // By node.
 }
 
 // setupMeshes makes disks and subjects for -drbd9 and -release.
@@ -49,12 +54,19 @@ func (m *play) setupMeshes(medium string) error {
 		if _, err = os.Stat("/sys/module/drbd"); err != nil {
 			err = interop.Load9(os.Getenv(modules9Env))
 		}
-		m.meshes = append(m.meshes, &mesh{"drbd", "drbd", "/dev/drbd", 1, nodes, func() error { return nil }})
+		m.meshes = append(m.meshes, &mesh{what: "drbd", tools: "drbd", dev: "/dev/drbd", minor: 1, nodes: nodes, end: func() error { return nil }})
 	}
 	if m.wants("urbd") {
 		p := &urbdPair{dir: m.o.play}
-		err = errors.Join(err, p.startDaemon(m.ctx))
-		m.meshes = append(m.meshes, &mesh{cmp.Or(m.release, "urbd"), filepath.Join(p.dir, "urbd"), "/dev/ublkb", 21, nodes, p.stopDaemon})
+		if err := errors.Join(err, p.startDaemon(m.ctx)); err != nil {
+			return err
+		}
+		t := &mesh{what: cmp.Or(m.release, "urbd"), tools: filepath.Join(p.dir, "urbd"), dev: "/dev/ublkb", minor: 21, nodes: nodes,
+			end: p.stopDaemon, metaFlag: m.o.checksums(), pid: p.daemon.Process.Pid}
+		if m.o.plain {
+			t.peerFlag = "--tls=no"
+		}
+		m.meshes = append(m.meshes, t)
 	}
 	for i, t := range m.meshes {
 		if err == nil {
@@ -77,16 +89,12 @@ func (t *mesh) lines(i int, disk, medium string) (all []string) {
 		add("setup new-minor n0 %d 0 --diskless", t.minor)
 	} else {
 		add("setup new-minor n%d %d 0", i, t.minor+i)
-		plain := ""
-		if t.what == "urbd" { // DRBD and earlier releases make no checksums by themselves.
-			plain = "--no-checksums"
-		}
-		add("meta --force %d v09 %s internal create-md %d %s", t.minor+i, disk, t.nodes-1, plain)
+		add("meta --force %d v09 %s internal create-md %d %s", t.minor+i, disk, t.nodes-1, t.metaFlag)
 		add("setup attach %d %s %[2]s internal", t.minor+i, disk)
 	}
 	for k := 1; k < t.nodes; k++ {
 		p := (i + k) % t.nodes
-		add("setup new-peer n%d %d --_name=n%[2]d --protocol=C --connect-int=1", i, p)
+		add("setup new-peer n%d %d --_name=n%[2]d --protocol=C --connect-int=1 %s", i, p, t.peerFlag)
 		add("setup new-path n%d %d 127.0.0.1:%d 127.0.0.1:%d", i, p, port(i, p), port(p, i))
 		if client && p == 0 {
 			add("setup peer-device-options n%d 0 0 --bitmap=no", i)
@@ -110,6 +118,11 @@ func (t *mesh) up(ctx context.Context, disks []string, medium string) error {
 	for i := range t.nodes {
 		if err := t.run(ctx, t.lines(i, disks[i], medium)...); err != nil {
 			return err
+		}
+		if t.pid != 0 {
+			if err := await(ctx, "the thread of an engine", func() bool { return t.engines.findNext(t.pid) }); err != nil {
+				return err
+			}
 		}
 	}
 	if err := await(ctx, "connections of "+t.what, func() bool { return t.count(ctx, "all", "replication:Established") == t.nodes*(t.nodes-1) }); err != nil {

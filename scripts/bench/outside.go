@@ -93,8 +93,8 @@ func runGuest(ctx context.Context, o options, c vm.Config) error {
 
 // guestCommand is what the guest runs: this program, from memory.
 func guestCommand(o options) string {
-	return fmt.Sprintf("/tmp/bench/bench -play /tmp/bench -run %s -subjects %s -rounds %d -time %v -slow-time %v -unit %v -size %d -v=%v -profile=%v -drbd9=%v -release %s -cpu-mask %s",
-		vm.Quote(o.run), vm.Quote(o.subjects), o.rounds, o.time, o.slowTime, o.unit, o.sizeMB, o.verbose, o.profile, o.nine, vm.Quote(o.release), vm.Quote(o.mask))
+	return fmt.Sprintf("/tmp/bench/bench -play /tmp/bench -run %s -subjects %s -rounds %d -time %v -slow-time %v -unit %v -size %d -v=%v -profile=%v -plain=%v -drbd9=%v -release %s -cpu-mask %s",
+		vm.Quote(o.run), vm.Quote(o.subjects), o.rounds, o.time, o.slowTime, o.unit, o.sizeMB, o.verbose, o.profile, o.plain, o.nine, vm.Quote(o.release), vm.Quote(o.mask))
 }
 
 func virtioDisks(o options) []vm.Disk {
@@ -126,11 +126,15 @@ func machine(ctx context.Context, o options, busy string) []string {
 	if o.mask != "" {
 		guest += ", cpu-mask " + o.mask + " for all nodes"
 	}
+	settings := "encrypted by the kernel, with checksums"
+	if o.plain {
+		settings = "in clear text, without checksums"
+	}
 	return []string{
 		guest,
 		"host: " + cpuModel(),
 		busy,
-		"urbd: " + commit(ctx),
+		"urbd: " + commit(ctx) + ", " + settings,
 	}
 }
 

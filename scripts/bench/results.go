@@ -148,19 +148,28 @@ func (r *results) head(w io.Writer) {
 	}
 	fmt.Fprintf(w, "%s nodes over 127.0.0.1: %s, urbd = %[1]s resources of one daemon\n", nodes, other)
 	fmt.Fprintf(w, "disks of %d MiB, filled before; medians of %d rounds of %v, ± half the range; latency in µs\n", r.SizeMB, r.Rounds, r.Time)
-	fmt.Fprintf(w, "cpu: seconds per GiB of the whole guest, fio included; ctxt: context switches per operation\n\n")
+	fmt.Fprintf(w, "cpu: seconds per GiB of the whole guest, fio included; ctxt: context switches per operation\n")
+	fmt.Fprintf(w, "threads: µs per operation of each node's engine, the Primary's first\n\n")
 }
 
 // print writes the table.
 func (r *results) print(w io.Writer) {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprintln(t, "disk\tprot\tworkload\tsubject\tmedian\t\t±%\tp50\tp99\tcpu\tctxt\tto drbd\tcpu to drbd\t")
+	fmt.Fprintln(t, "disk\tprot\tworkload\tsubject\tmedian\t\t±%\tp50\tp99\tcpu\tctxt\tto drbd\tcpu to drbd\tthreads\t")
 	for _, c := range r.Cells {
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%.0f\t%s\t%s\t%s\t%s\t%s\t%s\t\n", c.Medium, c.Protocol, c.Workload, c.Subject,
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%.0f\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t\n", c.Medium, c.Protocol, c.Workload, c.Subject,
 			number(c.median(value)), c.Unit, 100*c.spread(), number(c.median(p50)), number(c.median(p99)),
-			number(c.median(cpu)), number(c.median(ctxt)), times(r.ratio(c)), times(r.cpuRatio(c)))
+			number(c.median(cpu)), number(c.median(ctxt)), times(r.ratio(c)), times(r.cpuRatio(c)), c.threads())
 	}
 	t.Flush()
+}
+
+func (c *cell) threads() string {
+	var each []string
+	for i := range c.Samples[0].Threads {
+		each = append(each, number(c.median(func(s *sample) float64 { return s.Threads[i] })))
+	}
+	return strings.Join(each, " ")
 }
 
 // cpuRatio is how much CPU time c takes against the kernel's module: less is better.

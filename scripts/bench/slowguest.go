@@ -123,7 +123,7 @@ func (s *guestStand) setUp() error {
 	disk := fmt.Sprintf("al-extents %d; ", slow.LogExtents)
 	return errors.Join(
 		s.add(slow.URBD, 2, func(disks []string) (subject, error) {
-			return newURBDPair(s.ctx, s.o.play, pairConfig{disks: disks, disk: disk})
+			return newURBDPair(s.ctx, s.o, pairConfig{disks: disks, disk: disk})
 		}),
 		s.add(slow.DRBD, 2, func(disks []string) (subject, error) {
 			return newKernelPair(s.ctx, pairConfig{disks: disks, disk: disk})

@@ -27,25 +27,35 @@ type urbdPair struct {
 
 // newURBDPair brings both nodes up, UpToDate, the first one Primary. Its disks have
 // to hold the same data.
-func newURBDPair(ctx context.Context, dir string, c pairConfig) (*urbdPair, error) {
+func newURBDPair(ctx context.Context, o options, c pairConfig) (*urbdPair, error) {
 	c.path, c.res, c.port, c.minor, c.ids = "/tmp/urbd", "urbd", 7711, 21, true
-	c.net = "tls no; " // The kernel that it is compared with sends in clear.
-	p := &urbdPair{dir: dir, state: map[string]string{}, pairConfig: c}
+	if o.plain {
+		c.net = "tls no; "
+	}
+	p := &urbdPair{dir: o.play, state: map[string]string{}, pairConfig: c}
 	if err := p.write("C"); err != nil {
 		return nil, err
 	}
 	if err := p.startDaemon(ctx); err != nil {
 		return nil, err
 	}
-	err := p.up(ctx)
+	err := p.up(ctx, o.checksums())
 	if err != nil {
 		err = errors.Join(err, p.close())
 	}
 	return p, err
 }
 
-func (p *urbdPair) up(ctx context.Context) error {
-	if err := errors.Join(p.adm(ctx, "create-md", "--force", "--no-checksums"), p.adm(ctx, "up")); err != nil {
+// checksums returns the flag of create-md.
+func (o options) checksums() string {
+	if o.plain {
+		return "--no-checksums"
+	}
+	return "--checksums"
+}
+
+func (p *urbdPair) up(ctx context.Context, checksums string) error {
+	if err := errors.Join(p.adm(ctx, "create-md", "--force", checksums), p.adm(ctx, "up")); err != nil {
 		return err
 	}
 	if err := p.follow(); err != nil {

@@ -39,6 +39,7 @@ var rows = []row{
 	{name: "miss", title: "write that misses the activity log", op: (*player).miss, outside: true, counted: true},
 	{name: "miss-cluster", title: "the same with three nodes", op: (*player).miss, outside: true, cluster: true, counted: true},
 	{name: "scatter", title: "32 random writes at once, outside the log", op: (*player).miss, outside: true, depth: 32},
+	{name: "idle", title: "write to an idle region, outside the log", op: (*player).wake, outside: true, ops: idleOps},
 	{name: "stream", title: "sequential stream", op: (*player).stream, outside: true, bytes: streamBytes, depth: 4, slowdown: 10, ops: streamOps},
 	{name: "pgbench", title: "`pgbench` on ext4, 4 clients", run: (*player).pgbench},
 	{name: "discard", title: "discard of 1 TiB, as by `mkfs` or `fstrim`", run: (*player).discard, timed: true},
@@ -53,6 +54,7 @@ const (
 	blockBytes  = 4 << 10
 	streamBytes = 1 << 20
 	streamOps   = 96 // They cross so many extents that the log is written several times.
+	idleOps     = 24 // The columns that share a volume have a region for each.
 
 	firstHot     = 128 // What comes before is pgbench's.
 	hotExtents   = 4   // They are in the log.
@@ -60,7 +62,10 @@ const (
 	coldExtents  = 8191 // A prime, so that any stride visits all of them.
 	coldStride   = 1999
 	firstStream  = 8704
+	firstIdle    = 12288
 	totalExtents = 16384
+
+	regionExtents = 64 // The checksums of so many are opened together.
 )
 
 // player puts loads on one subject.
@@ -73,6 +78,7 @@ type player struct {
 	blocks   atomic.Int64
 	misses   atomic.Int64
 	streamed atomic.Int64
+	woken    atomic.Int64
 	lastEnd  time.Time // When the last op ended.
 	ownRate  float64   // If it is not 0, the program behind the row has measured its ops a second by itself.
 }
@@ -100,8 +106,13 @@ func (p *player) miss() error {
 	return p.Volume.Write(extent*extentBytes+rand.Int64N(extentBytes/blockBytes)*blockBytes, p.data[:blockBytes], false)
 }
 
+// wake writes to a region that has never been written to, so that its checksums are neither open nor in memory.
+func (p *player) wake() error {
+	return p.Volume.Write((firstIdle+p.woken.Add(1)*regionExtents)*extentBytes, p.data[:blockBytes], false)
+}
+
 func (p *player) stream() error {
-	at := (p.streamed.Add(streamBytes) - streamBytes) % ((totalExtents - firstStream) * extentBytes)
+	at := (p.streamed.Add(streamBytes) - streamBytes) % ((firstIdle - firstStream) * extentBytes)
 	return p.Volume.Write(firstStream*extentBytes+at, p.data, false)
 }
 

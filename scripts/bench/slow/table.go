@@ -53,16 +53,16 @@ func (c *Cell) String() string {
 	return fmt.Sprintf("%s; peer: %s; %s KiB sent", text, disk(c.Peer), each(c.Sent, 1024))
 }
 
-// figure prints two or three digits, which is all that the lab can tell.
+// figure prints two digits, which is all that the lab can tell.
 func figure(v float64) string {
 	if v == 0 {
 		return "0"
 	}
 	magnitude := int(math.Floor(math.Log10(v)))
-	if magnitude < 2 {
+	if magnitude < 1 {
 		return fmt.Sprintf("%.*f", 1-magnitude, v)
 	}
-	step := math.Pow10(magnitude - 2)
+	step := math.Pow10(magnitude - 1)
 	text := fmt.Sprintf("%.0f", math.Round(v/step)*step)
 	for at := len(text) - 3; at > 0; at -= 3 {
 		text = text[:at] + "," + text[at:]
@@ -129,7 +129,7 @@ func (all Cells) rateText(r row, c column) string {
 	var shares []string
 	for _, subject := range []string{Alone, DRBD} {
 		if other := all.find(r, c, subject); other != nil {
-			shares = append(shares, share(ours.Rate/other.Rate))
+			shares = append(shares, figure(ours.Rate/other.Rate))
 		}
 	}
 	rate := figure(ours.Rate) + "/s"
@@ -140,13 +140,6 @@ func (all Cells) rateText(r row, c column) string {
 		rate = figure(ours.Rate*float64(r.bytes)/1e6) + " MB/s"
 	}
 	return fmt.Sprintf("%s (%s)", rate, strings.Join(shares, ", "))
-}
-
-func share(v float64) string {
-	if v >= 0.1 && v < 10 {
-		return fmt.Sprintf("%.2f", v)
-	}
-	return figure(v)
 }
 
 func duration(seconds float64) string {

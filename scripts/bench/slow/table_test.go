@@ -18,8 +18,8 @@ func TestMarkdown(t *testing.T) {
 		{Row: "miss", Column: "cache", Subject: DRBD, Waits: &Waits{Disk: 4.01, Link: 1.01, All: 5.02}},
 	}.Markdown()
 	for _, want := range []string{
-		"| | SATA SSD, gigabit | spinning disks, gigabit |\n| --- | --- | --- |\n| write and flush | 1,230/s (0.50, 1.23) |  |\n",
-		"| sequential stream |  | 105 MB/s (0.80) |\n",
+		"| | SATA SSD, gigabit | spinning disks, gigabit |\n| --- | --- | --- |\n| write and flush | 1,200/s (0.50, 1.2) |  |\n",
+		"| sequential stream |  | 100 MB/s (0.80) |\n",
 		"| 10 min (0.010) |  |\n\n",
 		"| | with a volatile cache |\n| --- | --- |\n| write that misses the activity log | 4.5 (3, 1) against 5 (4, 1) |\n",
 	} {
