@@ -55,7 +55,7 @@ func TestBehind_OneReceiveForAWrite(t *testing.T) {
 	for range 8 {
 		sizes = append(sizes, large, 2*large, large/2, large, 0)
 	}
-	a := newAcker(t)
+	a := newAcker(t).withoutReadingAhead()
 	stream, data := writesOf(rand.New(rand.NewPCG(1, 0)), sizes)
 	a.takes(stream, data, func() int { return len(stream) })
 	if got, want := a.link.read[0].received, uint32(4*8+2); got > want {

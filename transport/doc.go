@@ -18,8 +18,9 @@
 //
 // With Options.Lanes each stream is spread over several sockets: spread.go.
 //
-// Both bring the ciphers of sockets that the Link has to encrypt itself: encrypt.go. crypto/tls
-// allocates a few bytes for each record that it opens.
+// Both bring the ciphers of sockets that the Link has to encrypt itself: encrypt.go.
+//
+// The bytes of large payloads are encrypted and copied beside the thread: beside.go and ahead.go.
 //
 // Making the connection (listening, crossed connects, features, authentication)
 // is package tcp's.

@@ -26,24 +26,33 @@ type encrypter struct {
 	room   []byte
 	msg    uring.Message // It has the records, and takes the place of the queue's.
 
-	parts   [][]byte // What has been put into the queue's message, and is not encrypted yet.
+	parts   [][]byte // What has been put into the queue's message.
+	done    int      // So many of them are encrypted. The next one has lost what is.
 	records []byte   // What the socket has not taken yet.
-	plain   int      // The bytes of the queue's message that are encrypted.
-	isFull  bool     // The rest of that message is left to the next SENDMSG.
+	plain   int      // The bytes of the queue's message that those records carry.
 }
 
 func (s *encrypter) carve(mem *uring.Mem, stream int) {
 	s.room, s.msg = mem.Carve(recordsBytes[stream], 4096), uring.NewMessage(mem, 1)
 }
 
+// reset is told of what uring.Message.Reset is.
+func (s *encrypter) reset() {
+	clear(s.parts)
+	s.parts, s.done = s.parts[:0], 0
+}
+
 // note is told of what uring.Message.Add is.
 func (s *encrypter) note(b []byte, skip uint64) {
-	if s.cipher != nil && !s.isFull && skip < uint64(len(b)) {
+	if s.cipher != nil && skip < uint64(len(b)) {
 		s.parts = append(s.parts, b[skip:])
 	}
 }
 
-// encrypt adds records for what was noted. The kernel must not have seen the SENDMSG.
+// isFull reports whether a part of the queue's message is left to the next SENDMSG.
+func (s *encrypter) isFull() bool { return s.done < len(s.parts) }
+
+// encrypt adds records for what was noted, as far as they have room. The kernel must not have seen the SENDMSG.
 func (s *encrypter) encrypt() {
 	if s.cipher == nil {
 		return
@@ -51,14 +60,8 @@ func (s *encrypter) encrypt() {
 	if s.plain == 0 {
 		s.records = s.room[:0:len(s.room)]
 	}
-	var n int
-	s.records, n = s.cipher.Encrypt(s.records, s.parts)
-	s.plain += n
-	for _, part := range s.parts {
-		n -= len(part)
-	}
-	clear(s.parts)
-	s.parts, s.isFull = s.parts[:0], s.isFull || n < 0
+	records, rest, n := s.cipher.Encrypt(s.records, s.parts[s.done:])
+	s.records, s.done, s.plain = records, len(s.parts)-len(rest), s.plain+n
 	s.msg.Reset()
 	s.msg.Add(s.records, 0)
 }
@@ -71,11 +74,11 @@ func (s *encrypter) sent(res int32) int32 {
 	if s.records = s.records[res:]; len(s.records) > 0 {
 		return -int32(unix.EAGAIN)
 	}
-	res, s.plain, s.isFull = int32(s.plain), 0, false
+	res, s.plain = int32(s.plain), 0
 	return res
 }
 
-// decrypter decrypts what a socket receives. One receive of it is in the ring at a time.
+// decrypter decrypts what a socket receives. One receive of it is under way at a time.
 type decrypter struct {
 	cipher  *usertls.Stream // With nil the decrypter does nothing.
 	room    []byte
@@ -84,14 +87,23 @@ type decrypter struct {
 	drained bool      // The last RECV left nothing in the socket.
 }
 
-// receive makes s a receive into first, and then into second.
-func (o *decrypter) receive(s *uring.SQE, fd int, first, second []byte) {
+// prepare begins a receive into first, and then into second. It returns the room for records, or nil if none are needed.
+func (o *decrypter) prepare(first, second []byte) []byte {
 	o.into = [2][]byte{first, second}
 	if o.isNop = o.cipher.HasMore() || o.cipher.Failure() != nil; o.isNop {
+		return nil
+	}
+	return o.cipher.Room(o.room)
+}
+
+// receive makes s such a receive. It takes at most so many bytes from the socket.
+func (o *decrypter) receive(s *uring.SQE, fd int, first, second []byte, most int) {
+	room := o.prepare(first, second)
+	if room == nil {
 		s.Nop()
 		return
 	}
-	if s.Recv(fd, o.room, unix.MSG_NOSIGNAL); o.drained {
+	if s.Recv(fd, room[:min(len(room), most)], unix.MSG_NOSIGNAL); o.drained {
 		s.PollFirst()
 	}
 }
@@ -103,7 +115,7 @@ func (o *decrypter) received(res int32, flags uint32) (int32, uint32) {
 	}
 	if !o.isNop {
 		o.drained = flags&uring.CQESockNonempty == 0
-		o.cipher.Feed(o.room[:res])
+		o.cipher.Received(int(res))
 	}
 	n := o.cipher.Decrypt(o.into[0])
 	if n == len(o.into[0]) {

@@ -54,7 +54,11 @@ func giveCiphers(t testing.TB, a, b [2]int) {
 		if err := errors.Join(err, <-failed); err != nil {
 			t.Fatal(err)
 		}
-		cipherOf[a[i]], cipherOf[b[i]] = server.UserTLS(), client.UserTLS()
+		for fd, end := range map[int]*ktls.Derived{a[i]: server, b[i]: client} {
+			if cipherOf[fd], err = end.UserTLS(); err != nil {
+				t.Fatal(err)
+			}
+		}
 	}
 	t.Cleanup(func() { clear(cipherOf) })
 }
@@ -64,7 +68,7 @@ func inClearAndEncrypted(t *testing.T, test func(*testing.T, connect)) {
 	t.Run("encrypted", func(t *testing.T) { test(t, encryptedStreams) })
 }
 
-// The peer uses crypto/tls alone. What has passed the check arrives, however it is cut, and the end says why it came.
+// What has passed the check arrives, however it is cut, and the end says why it came.
 func TestWhyAEncryptedStreamEnds(t *testing.T) {
 	barrier := wire.Packet{Code: wire.PBarrier, Volume: wire.VolumeNone, Barrier: 7}
 	for name, c := range map[string]struct {
@@ -83,7 +87,7 @@ func TestWhyAEncryptedStreamEnds(t *testing.T) {
 			defer closeAll(fb[:])
 			a := start(t, r, fa, 1, Options{})
 			record := func() []byte {
-				b, _ := cipherOf[fb[0]].Encrypt(make([]byte, 0, usertls.RecordRoom), [][]byte{barrier.Append(nil, level101)})
+				b, _, _ := cipherOf[fb[0]].Encrypt(make([]byte, 0, usertls.RecordRoom), [][]byte{barrier.Append(nil, level101)})
 				return b
 			}
 			good := record()

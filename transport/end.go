@@ -69,7 +69,7 @@ func (l *Link) finish() {
 		r.buf = nil
 		l.send[i] = sendQueue{}
 	}
-	if err := errors.Join(l.closeSockets(), l.quiet.close(), l.mem.Close()); err != nil {
+	if err := errors.Join(l.closeSockets(), l.quiet.close(), l.sending.close(), l.receiving.close(), l.mem.Close()); err != nil {
 		panic(fmt.Sprintf("transport: sockets of a connection were closed by somebody else: %v", err))
 	}
 	l.events.Down(l, l.reason, l.err)

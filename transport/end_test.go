@@ -174,13 +174,14 @@ func TestOverflow(t *testing.T) {
 		a := start(t, r, fa, 1, o)
 		mem := newMem(t, 1<<20).Bytes()
 		n := 0
-		for ; len(a.downs) == 0 && n < 1e5; n++ {
+		for ; a.link.phase == up && n < 1e5; n++ {
 			a.link.Send(wire.Data, &wire.Packet{Code: wire.PData, DataLen: 1 << 20}, mem, uint64(n+1))
 			if err := r.SubmitAndWait(0, 0); err != nil {
 				t.Fatal(err)
 			}
 			r.Dispatch()
 		}
+		run(t, r, func() bool { return len(a.downs) > 0 })
 		if want := min(a.link.o.Packets, a.link.o.HeaderBytes/40); n < want/2 || n > want+want/2 {
 			t.Errorf("down after %d packets, room for %d", n, want)
 		}

@@ -1,7 +1,9 @@
 package transport
 
 import (
+	"math"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -47,14 +49,18 @@ func (a *acker) offer(n int, size uint32, lacking int) {
 	}
 }
 
-// turn never sleeps. It returns how many acks reached the peer, and whether anything completed.
+// turn sleeps only for work beside the thread. It returns how many acks reached the peer, and whether anything completed.
 func (a *acker) turn() (acks int, busy bool) {
 	a.t.Helper()
 	ack := wire.Packet{Code: wire.PWriteAck}
 	for ; a.acked < len(a.got); a.acked++ {
 		a.link.Send(wire.Control, &ack, nil, 0)
 	}
-	if err := a.ring.SubmitAndWait(0, 0); err != nil {
+	var completions uint32
+	if a.link.ahead.isAwaited {
+		completions = 1
+	}
+	if err := a.ring.SubmitAndWait(completions, time.Minute); err != nil {
 		a.t.Fatal(err)
 	}
 	busy = a.ring.Dispatch() > 0
@@ -73,9 +79,15 @@ func (a *acker) untilAsleep() (messages []int, all int) {
 	return messages, all
 }
 
+// withoutReadingAhead has the ring receive all, as it does while the socket has little waiting.
+func (a *acker) withoutReadingAhead() *acker {
+	a.link.ahead.threshold = math.MaxUint32
+	return a
+}
+
 func TestGather_AcksOfLargeWrites(t *testing.T) {
 	const writes, most = 20, gatherBytes/large + 1
-	a := newAcker(t)
+	a := newAcker(t).withoutReadingAhead()
 	a.offer(writes, large, 0)
 	messages, all := a.untilAsleep()
 	if all != writes || len(messages) > writes/(most-1) {
@@ -118,7 +130,7 @@ func TestGather_ForTheLastWrite(t *testing.T) {
 // waiting returns a Link with an ack that waits.
 func waiting(t *testing.T) *acker {
 	t.Helper()
-	a := newAcker(t)
+	a := newAcker(t).withoutReadingAhead()
 	a.offer(8, large, 0)
 	for len(a.got) == 0 {
 		a.turn()

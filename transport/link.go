@@ -60,6 +60,9 @@ const (
 	opHeader // of a chunk; the index is that of headerToken
 	opBell   // of the lanes
 	opGather // a Nop: look whether acks go on waiting
+	opSentBeside
+	opReceivedBeside
+	opAhead
 )
 
 // lives numbers all Links of the process, for their tokens.
@@ -110,6 +113,10 @@ type Link struct {
 	gather gather
 	spread *spread // nil without lanes
 
+	sending, receiving beside
+	receivesInto       []byte // of receiving
+	ahead              ahead
+
 	sendFlags int
 
 	mem   *uring.Mem
@@ -151,6 +158,7 @@ func (l *Link) Start(data, control int, level wire.Level) error {
 	if l.mem, err = l.o.newMem(); err != nil {
 		return fmt.Errorf("memory of a connection: %w", err)
 	}
+	l.ahead = ahead{buffers: [2][]byte{l.mem.Carve(aheadBytes, 4096), l.mem.Carve(aheadBytes, 4096)}, threshold: besideBytes} // First: see giveBackAhead.
 	if err = l.quiet.open(l.mem); err != nil {
 		return errors.Join(err, l.mem.Close())
 	}
@@ -162,6 +170,8 @@ func (l *Link) Start(data, control int, level wire.Level) error {
 	l.limit = uring.Carve[unix.Timespec](l.mem)
 	l.setup(wire.Data, data, level, l.o.RecvBytes)
 	l.setup(wire.Control, control, level, controlRecvBytes)
+	l.sending.init(l.mem, l.sendLarge)
+	l.receiving.init(l.mem, l.receiveLarge)
 	l.gen = uint16(lives.Add(1))
 	l.kind = l.ring.Attach(l)
 	l.phase = up
@@ -221,7 +231,7 @@ func (l *Link) Idle() (n uint32) {
 	taken := l.ring.Stats().SQEs
 	for i := range l.send {
 		q := &l.send[i]
-		if q.flying && taken < q.ticket && q.batch == q.n && !q.eager && q.bytes <= idleBytes && !q.encrypter.isFull && !(i == index(wire.Control) && l.quiet.busy) {
+		if q.flying && taken < q.ticket && q.batch == q.n && !q.eager && q.bytes <= idleBytes && !q.encrypter.isFull() && !(i == index(wire.Control) && l.quiet.busy) {
 			n++
 		}
 	}
@@ -261,7 +271,7 @@ func (l *Link) put(s wire.Stream, p *wire.Packet, payload []byte, cookie uint64,
 	quiet := s == wire.Control && l.quiet.busy
 	unseen := q.batch == q.n-1 && l.ring.Stats().SQEs < q.ticket // by the kernel
 	switch {
-	case unseen && q.cut == nil && (!quiet || !l.quiet.timed && cookie == 0) && q.extend():
+	case unseen && q.cut == nil && q.bulk+bulkOf(payload) < besideBytes && (!quiet || !l.quiet.timed && cookie == 0) && q.extend():
 		q.encrypter.encrypt()
 	case quiet:
 		l.hasten()
@@ -323,9 +333,16 @@ func (l *Link) Complete(t uring.Token, res int32, flags uint32) {
 	}
 	switch i := t.Index(); t.Op() {
 	case opRecv:
+		res, flags = l.read[i].decrypter.received(res, flags)
 		l.received(&l.read[i], res, flags)
 	case opSend:
-		l.sent(&l.send[i], res)
+		l.sent(&l.send[i], l.send[i].encrypter.sent(res))
+	case opReceivedBeside:
+		l.received(&l.read[i], l.receiving.ended(), uring.CQESockNonempty)
+	case opAhead:
+		l.readAheadEnded(&l.read[i])
+	case opSentBeside:
+		l.sent(&l.send[i], l.sending.ended())
 	case opKick:
 		r := &l.read[i]
 		if r.kicked = false; !r.flying {

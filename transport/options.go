@@ -80,7 +80,7 @@ func (o *Options) firstCiphers() usertls.Pair {
 
 // newMem maps what a Link needs.
 func (o *Options) newMem() (*uring.Mem, error) {
-	size := 2*o.HeaderBytes + o.RecvBytes + controlRecvBytes + 2*uring.MessageSize(maxIovecs) + 2*uring.MessageSize(2) + 2*4096 + spreadBytes
+	size := 2*o.HeaderBytes + o.RecvBytes + controlRecvBytes + 2*uring.MessageSize(maxIovecs) + 2*uring.MessageSize(2) + 2*aheadBytes + 4*4096 + spreadBytes
 	if o.Lanes != nil && o.mayEncrypt() {
 		size += encryptionBytes(lanes.Most)
 	} else if o.mayEncrypt() {

@@ -85,6 +85,7 @@ func (l *Link) SendAfter(wait time.Duration, p *wire.Packet) {
 		l.fail(DownNetwork, err)
 		return
 	}
+	l.giveBackAhead()
 	q.push(p, nil, 0, false)
 	l.whisper(q, true)
 }
@@ -92,7 +93,8 @@ func (l *Link) SendAfter(wait time.Duration, p *wire.Packet) {
 // whisper submits the chain that sends what is queued.
 func (l *Link) whisper(q *sendQueue, timed bool) {
 	k := &l.quiet
-	message := q.message()
+	q.prepare()
+	message := q.wire()
 	q.flying, k.busy, k.timed = true, true, timed
 	k.mark.Clear()
 	tok := l.token(opQuiet, uint32(index(q.stream)))
@@ -160,5 +162,5 @@ func (l *Link) unquiet(q *sendQueue, res int32) {
 	if res == -int32(unix.ECANCELED) {
 		res = -int32(unix.EAGAIN) // it is sent now
 	}
-	l.sent(q, res)
+	l.sent(q, q.encrypter.sent(res))
 }

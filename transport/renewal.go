@@ -134,7 +134,7 @@ func (l *Link) move(next [2]int, ciphers usertls.Pair) {
 // peerMoved takes P_NEW_SOCKET.
 func (l *Link) peerMoved(r *reader) {
 	switch n := l.o.Renewal; {
-	case n == nil || !n.asked || r.r != r.w || r.decrypter.cipher != nil && r.decrypter.cipher.HasMore() || n.offered && r.fd == n.next[r.index]:
+	case n == nil || !n.asked || r.r != r.w || l.hasAhead(r) || r.decrypter.cipher != nil && r.decrypter.cipher.HasMore() || n.offered && r.fd == n.next[r.index]:
 		l.fail(DownProtocol, fmt.Errorf("%v on the %v stream was not expected, or is not the last packet of its socket", wire.PNewSocket, r.stream))
 	case n.offered:
 		l.readNext(r)

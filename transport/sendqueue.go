@@ -44,7 +44,9 @@ type sendQueue struct {
 	msg        uring.Message
 	batch      int    // packets in the SENDMSG
 	bytes      uint64 // and their bytes, without skip
+	total      uint64 // the bytes of the message, with the header of a chunk
 	eager      bool   // somebody waits for one of them
+	bulk       int    // what is left of their large payloads
 	batchBytes uint64
 	skip       uint64 // bytes of the first packet that an earlier SENDMSG took
 	flying     bool   // the SENDMSG was handed to the ring
@@ -167,11 +169,17 @@ func (s *sendQueue) makeRoom() bool {
 	return false
 }
 
-// message returns what the next SENDMSG is to send.
-func (s *sendQueue) message() *unix.Msghdr {
+// prepare chooses what the next SENDMSG is to send. With lanes it chooses the socket too.
+func (s *sendQueue) prepare() {
 	if s.encrypter.plain == 0 { // Otherwise the records of the last one go first.
 		s.fill()
+	} else {
+		s.bulk = 0
 	}
+}
+
+// wire returns that message as the socket has to get it.
+func (s *sendQueue) wire() *unix.Msghdr {
 	if s.encrypter.cipher == nil {
 		return s.msg.Hdr
 	}
@@ -182,19 +190,29 @@ func (s *sendQueue) message() *unix.Msghdr {
 // add is uring.Message.Add.
 func (s *sendQueue) add(b []byte, skip uint64) uint64 {
 	s.encrypter.note(b, skip)
+	s.total += uint64(len(b)) - min(skip, uint64(len(b)))
 	return s.msg.Add(b, skip)
 }
 
 // fill makes a new message of what is at the front of the queue.
 func (s *sendQueue) fill() {
 	s.msg.Reset()
-	s.batch, s.bytes, s.eager = 0, 0, false
+	s.encrypter.reset()
+	s.batch, s.bytes, s.total, s.bulk, s.eager = 0, 0, 0, 0, false
 	if s.cut != nil {
 		s.fillChunk()
 		return
 	}
 	for s.batch < s.n && s.extend() {
 	}
+}
+
+// bulkOf returns the size of a payload if it is large.
+func bulkOf(payload []byte) int {
+	if len(payload) < large {
+		return 0
+	}
+	return len(payload)
 }
 
 // extend puts the next packet into the message, if it may still grow.
@@ -208,6 +226,7 @@ func (s *sendQueue) extend() bool {
 		skip = s.skip
 	}
 	s.bytes += q.bytes() - skip
+	s.bulk += min(bulkOf(q.payload), int(q.bytes()-skip))
 	skip = s.add(s.arena[q.off:q.off+q.size], skip)
 	s.add(q.payload, skip)
 	s.eager = s.eager || q.eager
@@ -220,4 +239,5 @@ func (s *sendQueue) pop() {
 	*s.at(0) = queued{} // forgets the payload
 	s.first = (s.first + 1) & (len(s.packets) - 1)
 	s.n--
+	s.batch = max(s.batch-1, 0) // Records of the rest of the message may still have to be sent.
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/urbd/urbd/transport/lanes"
+	"github.com/urbd/urbd/transport/usertls"
 	"golang.org/x/sys/unix"
 )
 
@@ -28,7 +29,7 @@ func (l *Link) receiveHeader(n *lane, stream int) {
 	f := &n.flows[stream]
 	s := l.ring.SQE()
 	if f.decrypter.cipher != nil {
-		f.decrypter.receive(s, n.Sockets[stream], f.header[f.got:], nil)
+		f.decrypter.receive(s, n.Sockets[stream], f.header[f.got:], nil, usertls.RecordRoom)
 	} else {
 		s.Recv(n.Sockets[stream], f.header[f.got:], unix.MSG_NOSIGNAL)
 	}

@@ -3,6 +3,7 @@ package transport
 import (
 	"fmt"
 
+	"github.com/urbd/urbd/transport/usertls"
 	"github.com/urbd/urbd/transport/wire"
 	"github.com/urbd/urbd/ublk/uring"
 	"golang.org/x/sys/unix"
@@ -25,6 +26,23 @@ func (l *Link) receive(r *reader) {
 			return
 		}
 	}
+	bulk := 0
+	if l.phase == up && r.into {
+		bulk = len(b)
+	}
+	switch {
+	case r.stream != wire.Data:
+	case l.ahead.isReading || bulk > 0 && l.readAhead(r):
+		l.ahead.isAwaited, r.flying, r.ticket = true, true, 0
+		return
+	case l.receiving.takes(bulk):
+		r.flying, r.ticket = true, 0
+		l.receiveBeside(b, besidePatience, opReceivedBeside)
+		return
+	}
+	if len(b) >= besideBytes { // The socket has stalled. Only its next bytes are waited for here.
+		flags &^= unix.MSG_WAITALL
+	}
 	s := l.ring.SQE()
 	var beyond []byte
 	if l.phase == up && r.into && r.behind && !r.drained && r.order == nil {
@@ -32,7 +50,7 @@ func (l *Link) receive(r *reader) {
 	}
 	switch {
 	case r.decrypter.cipher != nil:
-		r.decrypter.receive(s, r.fd, b, beyond)
+		r.decrypter.receive(s, r.fd, b, beyond, len(b)+usertls.RecordRoom)
 	case beyond != nil:
 		r.both.Reset()
 		r.both.Add(b, 0)
@@ -48,9 +66,8 @@ func (l *Link) receive(r *reader) {
 	r.flying, r.ticket = true, l.ring.Stats().SQEs+uint64(l.ring.Pending())
 }
 
-// received takes the completion of a RECV.
+// received takes the completion of a RECV in clear.
 func (l *Link) received(r *reader, res int32, flags uint32) {
-	res, flags = r.decrypter.received(res, flags)
 	r.flying, r.drained = false, flags&uring.CQESockNonempty == 0
 	r.lateAcks()
 	if r.order != nil && res > 0 && l.phase != closing {
@@ -69,13 +86,18 @@ func (l *Link) received(r *reader, res int32, flags uint32) {
 	case l.phase != up:
 		l.receive(r)
 	default:
-		r.bytes += uint64(res)
-		l.carried(r.bytes - r.before)
-		if r.filled(int(res)); r.into {
+		if l.got(r, int(res)); r.into {
 			r.behind = !r.drained
 		}
 		l.parse(r)
 	}
+}
+
+// got says that the parser's room has n more bytes.
+func (l *Link) got(r *reader, n int) {
+	r.bytes += uint64(n)
+	l.carried(r.bytes - r.before)
+	r.filled(n)
 }
 
 // again tells which results mean nothing.
@@ -112,6 +134,7 @@ func (l *Link) parse(r *reader) {
 		switch v, err := r.next(); {
 		case err != nil:
 			l.fail(DownProtocol, err)
+		case v == more && l.takeAhead(r):
 		case v == more:
 			l.receive(r)
 			return
@@ -157,17 +180,22 @@ func (l *Link) deliver(r *reader) {
 
 // transmit submits a SENDMSG of what is queued.
 func (l *Link) transmit(q *sendQueue) {
-	message := q.message() // With lanes it chooses the socket.
-	l.ring.SQE().SendMsg(q.fd, message, l.sendFlags).SetToken(l.token(opSend, uint32(index(q.stream))))
+	if q.prepare(); q.stream == wire.Data && l.sending.takes(q.bulk) {
+		q.flying, q.ticket = true, 0
+		l.sending.patience = besidePatience
+		l.startBeside(&l.sending, opSentBeside)
+		return
+	}
+	l.ring.SQE().SendMsg(q.fd, q.wire(), l.sendFlags).SetToken(l.token(opSend, uint32(index(q.stream))))
 	st := l.ring.Stats()
 	q.ticket = st.SQEs + uint64(l.ring.Pending())
 	q.flying = true
 	l.inflight++
 }
 
-// sent takes the completion of a SENDMSG.
+// sent takes the completion of a SENDMSG in clear.
 func (l *Link) sent(q *sendQueue, res int32) {
-	if res = q.encrypter.sent(res); res > 0 {
+	if res > 0 {
 		l.taken(q, uint64(res))
 	}
 	q.flying = false

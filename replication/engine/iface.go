@@ -110,6 +110,8 @@ type Link interface {
 	// too.
 	Pause()
 	Resume()
+	// AwaitBeside returns when no other thread looks at a payload. It is called after the engine's thread has ended without Down.
+	AwaitBeside()
 }
 
 // LinkEvents receives the events of a Link, on the engine's thread.

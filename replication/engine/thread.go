@@ -152,6 +152,11 @@ func (e *Engine) keepDiskLocks() {
 // holds its own references. If closing one thing panics, the others are still closed.
 func (e *Engine) release() error {
 	debug.SetPanicOnFault(true)
+	for _, c := range e.peers {
+		if c.link != nil {
+			c.link.AwaitBeside()
+		}
+	}
 	var errs []error
 	if e.ring != nil {
 		errs = append(errs, guard(e.ring.Close))

@@ -19,10 +19,9 @@ import (
 // each end derives an Ed25519 key from what both know, shows it in a certificate that it has just made, and expects the
 // key that the other end must have derived. Those keys only sign. The keys that encrypt are new in each handshake.
 
-// Derived is a socket on which that handshake has been done. Either Install or UserTLS has it carry data.
+// Derived is a socket on which that handshake has been done. It carries data as a tls.Conn, or after Install or UserTLS.
 type Derived struct {
 	*tls.Conn
-	records *usertls.Stream
 	session *session
 	purpose string
 	server  bool
@@ -56,8 +55,8 @@ func derive(c net.Conn, secret []byte, purpose string, server bool, verify func(
 	if err != nil {
 		return nil, fmt.Errorf("make a certificate: %w", err)
 	}
-	d := &Derived{records: &usertls.Stream{Conn: &recordwise{Conn: c}}, purpose: purpose, server: server}
-	d.Conn, d.session, err = agree(d.records, server, &tls.Config{
+	d := &Derived{purpose: purpose, server: server}
+	d.Conn, d.session, err = agree(&recordwise{Conn: c}, server, &tls.Config{
 		Certificates:                []tls.Certificate{{Certificate: [][]byte{certificate}, PrivateKey: key}},
 		CurvePreferences:            []tls.CurveID{tls.X25519, tls.CurveP256}, // Each flight fits into one small packet. FIPS 140 allows only P-256.
 		DynamicRecordSizingDisabled: true,
@@ -100,8 +99,10 @@ func (d *Derived) Ends() Ends { return d.session.ends }
 // Install leaves the rest to the kernel. Nothing may have been read or written through d. After an error c is of no use.
 func (d *Derived) Install(c *net.TCPConn) error { return d.session.installOn(c) }
 
-// UserTLS leaves the rest to the owner of the socket, who has to send and receive through the result.
-func (d *Derived) UserTLS() *usertls.Stream {
-	d.records.TakeOver(d.Conn)
-	return d.records
+// UserTLS leaves the rest to the owner of the socket, who has to send and receive through the result. Nothing may be read or
+// written through d, before or afterwards, and it may be called only once: a nonce would be used twice.
+func (d *Derived) UserTLS() (*usertls.Stream, error) {
+	k := d.session
+	d.Conn, d.session = nil, nil
+	return k.userStream()
 }

@@ -1,14 +1,10 @@
 package ktls
 
 import (
-	"crypto/hkdf"
-	"crypto/sha256"
-	"crypto/sha512"
 	"crypto/tls"
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash"
 	"slices"
 
 	"golang.org/x/sys/unix"
@@ -52,32 +48,9 @@ func Active(fd int) bool {
 	return err == nil && name == ulp
 }
 
-// suite is a cipher suite of TLS 1.3, as the kernel wants it.
-type suite struct {
-	cipher    uint16 // TLS_CIPHER_*
-	key, salt int    // bytes; the salt is the beginning of the IV
-	hash      func() hash.Hash
-}
-
-var suites = map[uint16]suite{
-	tls.TLS_AES_128_GCM_SHA256:       {51, 16, 4, sha256.New},
-	tls.TLS_AES_256_GCM_SHA384:       {52, 32, 4, sha512.New384},
-	tls.TLS_CHACHA20_POLY1305_SHA256: {54, 32, 0, sha256.New},
-}
-
-// expand is HKDF-Expand-Label without a context (RFC 8446, 7.1).
-func (s suite) expand(secret []byte, label string, n int) []byte {
-	label = "tls13 " + label
-	out, err := hkdf.Expand(s.hash, secret, string([]byte{0, byte(n), byte(len(label))})+label+"\x00", n)
-	if err != nil {
-		panic(fmt.Sprintf("ktls: derive %s: %v", label, err))
-	}
-	return out
-}
-
 // cryptoInfo is struct tls12_crypto_info_* of a direction that has had no record yet.
 func (s suite) cryptoInfo(secret []byte) []byte {
-	const ivLen, sequenceLen = 12, 8
+	const sequenceLen = 8
 	head := binary.NativeEndian.AppendUint16(binary.NativeEndian.AppendUint16(nil, tls.VersionTLS13), s.cipher)
 	iv := s.expand(secret, "iv", ivLen)
 	return slices.Concat(head, iv[s.salt:], s.expand(secret, "key", s.key), iv[:s.salt], make([]byte, sequenceLen))

@@ -88,7 +88,7 @@ func (c *chunks) Read(b []byte) (int, error) {
 func (a *attempt) stream() io.ReadWriter {
 	var data io.ReadWriter = a.data
 	if a.ownTLS[0] != nil {
-		data = a.ownTLS[0]
+		data = usertls.Over{Stream: a.ownTLS[0], Conn: a.data}
 	}
 	if !a.chunked {
 		return data

@@ -19,6 +19,7 @@ import (
 	"github.com/urbd/urbd/transport/ktls"
 	"github.com/urbd/urbd/transport/lanes"
 	"github.com/urbd/urbd/transport/route"
+	"github.com/urbd/urbd/transport/usertls"
 	"github.com/urbd/urbd/transport/wire"
 )
 
@@ -164,9 +165,9 @@ type attempt struct {
 	peerHasSpoken bool         // it has begun the handshake
 
 	kernel      *kernelTLS
-	secret      []byte           // of the connection, once it is encrypted without certificates
-	ownTLS      [2]*ktls.Derived // data and control, if the Link is to encrypt them
-	lacksSecret bool             // the peer has a shared-secret, and we have none
+	secret      []byte       // of the connection, once it is encrypted without certificates
+	ownTLS      usertls.Pair // if the Link is to encrypt the sockets
+	lacksSecret bool         // the peer has a shared-secret, and we have none
 
 	key ed25519.PrivateKey // what Params.Key has returned for this handshake
 
@@ -455,6 +456,6 @@ func (a *attempt) handOver(res *Result) (err error) {
 		_ = unix.Close(res.Data)
 		return err
 	}
-	res.Ciphers = a.ciphers()
+	res.Ciphers = a.ownTLS
 	return nil
 }

@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 
 	"github.com/urbd/urbd/transport/ktls"
-	"github.com/urbd/urbd/transport/usertls"
 )
 
 // This file encrypts a connection for which there are no certificates. The nodes begin as DRBD does, so that a kernel
@@ -75,8 +74,10 @@ func (a *attempt) encrypt(ctx context.Context) (err error) {
 	a.dataEnds, a.controlEnds = data.Ends(), control.Ends()
 	// A path that leaves a connection is shut down behind its last chunk, of which the kernel's TLS may drop the end.
 	if a.chunked || !a.kernel.usable() {
-		a.ownTLS = [2]*ktls.Derived{data, control}
-		return nil
+		if a.ownTLS[0], err = data.UserTLS(); err == nil {
+			a.ownTLS[1], err = control.UserTLS()
+		}
+		return err
 	}
 	if err := errors.Join(data.Install(a.data), control.Install(a.control)); err != nil {
 		a.kernel.isUsable.Store(false)
@@ -98,12 +99,4 @@ func (a *attempt) derive(ctx context.Context, c *net.TCPConn, secret []byte, pur
 		return nil, fmt.Errorf("agree on keys for the %s stream: %w", purpose, err)
 	}
 	return d, nil
-}
-
-// ciphers returns what encrypts the sockets, unless the kernel does or nobody.
-func (a *attempt) ciphers() usertls.Pair {
-	if a.ownTLS[0] == nil {
-		return usertls.Pair{}
-	}
-	return usertls.Pair{a.ownTLS[0].UserTLS(), a.ownTLS[1].UserTLS()}
 }

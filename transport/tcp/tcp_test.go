@@ -83,7 +83,7 @@ func greet(r *Result) bool {
 	for i, fd := range fds {
 		b := []byte{words[i]}
 		if cipher := r.Ciphers[i]; cipher != nil {
-			b, _ = cipher.Encrypt(make([]byte, 0, usertls.RecordRoom), [][]byte{b})
+			b, _, _ = cipher.Encrypt(make([]byte, 0, usertls.RecordRoom), [][]byte{b})
 		}
 		if n, err := unix.Write(fd, b); n != len(b) || err != nil {
 			return false
@@ -97,12 +97,13 @@ func hearThrough(cipher *usertls.Stream, fd int) byte {
 	if cipher == nil {
 		return hear(fd)
 	}
-	var b, received [1]byte
+	var b [1]byte
+	room := make([]byte, usertls.RecordRoom)
 	for cipher.Decrypt(b[:]) == 0 && cipher.Failure() == nil && readable(fd) {
-		if n, _ := unix.Read(fd, received[:]); n != 1 {
+		if n, _ := unix.Read(fd, cipher.Room(room)[:1]); n != 1 {
 			return 0
 		}
-		cipher.Feed(received[:])
+		cipher.Received(1)
 	}
 	return b[0]
 }

@@ -42,6 +42,14 @@ func (m *Message) Reset() {
 	m.Hdr.SetIovlen(0)
 }
 
+// Drop takes the first n bytes out of the message, because they have been sent.
+func (m *Message) Drop(n uint64) {
+	for i := 0; i < m.n && n > 0; i++ {
+		part := min(n, m.iov[i].len)
+		m.iov[i], n = iovec{m.iov[i].base + uintptr(part), m.iov[i].len - part}, n-part
+	}
+}
+
 // Room is how many iovecs are free.
 func (m *Message) Room() int { return len(m.iov) - m.n }
 

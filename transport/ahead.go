@@ -1,0 +1,81 @@
+package transport
+
+import "golang.org/x/sys/unix"
+
+// This file reads ahead in a stream of payloads that are each too small to be received beside the thread, such as the requests
+// of 128 KiB that a block device makes. While the socket has much waiting, the goroutine fills one buffer with plain bytes, and
+// the thread hands those of the other one to the parser. That costs the thread one copy, in place of the socket's and the cipher's.
+
+// aheadBytes is the size of each buffer.
+const aheadBytes = 512 << 10
+
+type ahead struct {
+	buffers [2][]byte // The goroutine fills the first.
+	filled  int       // What it has put there.
+	ready   []byte    // What the parser has yet to get of the second.
+
+	threshold uint32 // So many bytes have to wait in the socket.
+	isUsed    bool   // The buffers take memory.
+	isReading bool
+	isAwaited bool // The reader has nothing else to do.
+}
+
+// readAhead begins to fill a buffer if that pays, and reports whether it has. Nothing else may be receiving the data stream.
+func (l *Link) readAhead(r *reader) bool {
+	a := &l.ahead
+	if !r.peek || l.receiving.failure != 0 || r.order != nil || len(r.payload) > besideBytes {
+		return false
+	}
+	if waiting, _ := unix.IoctlGetUint32(r.fd, unix.SIOCINQ); waiting < a.threshold || !l.receiving.takes(int(waiting)) { // An error shows in the RECV.
+		return false
+	}
+	a.isReading, a.isUsed = true, true
+	l.receiveBeside(a.buffers[0], 0, opAhead)
+	return true
+}
+
+// readAheadEnded follows the work. An error or the stream's end is left to a receive that does not read ahead.
+func (l *Link) readAheadEnded(r *reader) {
+	a := &l.ahead
+	a.filled, a.isReading = int(max(l.receiving.ended(), 0)), false
+	if l.receiving.stalled = a.filled == 0; !a.isAwaited {
+		return
+	}
+	switch a.isAwaited, r.flying = false, false; l.phase {
+	case up:
+		l.parse(r)
+	case flushing, lingering:
+		l.receive(r)
+	}
+}
+
+// takeAhead gives the parser bytes that were read ahead, and reports whether there were any.
+func (l *Link) takeAhead(r *reader) bool {
+	a := &l.ahead
+	if r != &l.read[0] || len(a.ready)+a.filled == 0 {
+		return false
+	}
+	if len(a.ready) == 0 {
+		a.ready, a.filled = a.buffers[0][:a.filled], 0
+		a.buffers[0], a.buffers[1] = a.buffers[1], a.buffers[0]
+		l.readAhead(r)
+	}
+	room, _ := r.room()
+	n := copy(room, a.ready)
+	a.ready = a.ready[n:]
+	l.got(r, n)
+	return true
+}
+
+// giveBackAhead returns the memory of empty buffers to the system. They are the beginning of the Link's memory.
+func (l *Link) giveBackAhead() {
+	if a := &l.ahead; a.isUsed && !a.isReading && len(a.ready)+a.filled == 0 {
+		a.isUsed = l.mem.GiveBack(0, 2*aheadBytes) != nil
+	}
+}
+
+// hasAhead reports whether bytes were read that the parser has not got. It waits for the goroutine, which never waits itself.
+func (l *Link) hasAhead(r *reader) bool {
+	a := &l.ahead
+	return r == &l.read[0] && (len(a.ready)+a.filled > 0 || a.isReading && l.receiving.ended() > 0)
+}

@@ -1,0 +1,73 @@
+package ktls
+
+import (
+	"bytes"
+	"crypto/tls"
+	"io"
+	"math/rand/v2"
+	"net"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/urbd/urbd/transport/ktls/ktlstest"
+	"github.com/urbd/urbd/transport/usertls"
+)
+
+// withOpenSSL has OpenSSL's client connect to us, and returns our end with the client's input and output.
+func withOpenSSL(t *testing.T, flags ...string) (ours usertls.Over, in io.WriteCloser, out io.Reader) {
+	ca := ktlstest.New(t)
+	theirs := filepath.Dir(ca.Node("beta", ca))
+	l := must(net.ListenTCP("tcp4", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}))
+	defer l.Close()
+	client := exec.CommandContext(t.Context(), "openssl", append([]string{"s_client", "-connect", l.Addr().String(),
+		"-cert", filepath.Join(theirs, "certificate"), "-key", filepath.Join(theirs, "private_key"), "-quiet", "-no_ign_eof"}, flags...)...)
+	in, out = must(client.StdinPipe()), must(client.StdoutPipe())
+	if err := client.Start(); err != nil {
+		t.Fatalf("%v. Run scripts/deps.", err)
+	}
+	t.Cleanup(func() { _ = client.Wait() }) // The end of the test kills it.
+	limit := time.Now().Add(time.Minute)
+	_ = l.SetDeadline(limit)
+	c := must(l.Accept())
+	t.Cleanup(func() { c.Close() })
+	_ = c.SetDeadline(limit)
+	k := must(must(Load(Keys{}, ca.Node("alpha", ca))).handshake(c, "beta", true))
+	return usertls.Over{Stream: must(k.userStream()), Conn: c}, in, out
+}
+
+// OpenSSL opens our records, and we open its own. It pads them, and says goodbye with an alert.
+func TestRecordsFitOpenSSL(t *testing.T) {
+	for id := range suites {
+		t.Run(tls.CipherSuiteName(id), func(t *testing.T) {
+			ours, in, out := withOpenSSL(t, "-nocommands", "-ciphersuites", tls.CipherSuiteName(id), "-record_padding", "512")
+			random := rand.NewChaCha8([32]byte{})
+			for _, size := range []int{1, 511, 16<<10 - 1, 16 << 10, 16<<10 + 1, 40_000} {
+				data, got := make([]byte, size), make([]byte, size)
+				_, _ = random.Read(data[:size/2]) // Zeroes at the end are no padding.
+				must(ours.Write(data))
+				if must(io.ReadFull(out, got)); !bytes.Equal(got, data) {
+					t.Errorf("OpenSSL has got other data than our %d bytes", size)
+				}
+				must(in.Write(data))
+				if must(io.ReadFull(ours, got)); !bytes.Equal(got, data) {
+					t.Errorf("we have got other data than OpenSSL's %d bytes", size)
+				}
+			}
+			in.Close()
+			if _, err := ours.Read(make([]byte, 1)); err != io.EOF || ours.Failure() != io.EOF {
+				t.Errorf("the stream ends with %v, and its failure is %v", err, ours.Failure())
+			}
+		})
+	}
+}
+
+func TestChangeOfKeysEndsAStream(t *testing.T) {
+	ours, in, _ := withOpenSSL(t)
+	must(in.Write([]byte("k\n"))) // That is the client's command for it.
+	if _, err := ours.Read(make([]byte, 1)); err == nil || !strings.Contains(err.Error(), "change of keys") {
+		t.Errorf("the stream ends with %v", err)
+	}
+}
