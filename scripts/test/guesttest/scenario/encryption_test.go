@@ -28,6 +28,7 @@ func TestWrite_Encrypted(t *testing.T) {
 		}
 		return nil
 	})
+	c.a.Fio(lab.Fio{Target: c.a.dev(0), Size: "8m", Block: "1m", Depth: 8}) // These are encrypted beside the thread.
 	if log := c.a.daemon.Log()[since:]; strings.Contains(log, "connection state") {
 		t.Errorf("a renewal has cost the connection:\n%s", log)
 	}
