@@ -15,6 +15,11 @@ import (
 
 // natively has TestNative measure: a test can have a cluster on this machine.
 func natively(ctx context.Context, o options) error {
+	if last := gotool.Upgradable[0]; gotool.HasCommit(last) { // Some benchmarks build that release, where they have no network.
+		if err := gotool.FetchModules(ctx, last); err != nil {
+			return err
+		}
+	}
 	if strings.HasPrefix(o.run, large+"/") {
 		return largeNatively(ctx, o)
 	}
@@ -83,11 +88,6 @@ func largeNatively(ctx context.Context, o options) error {
 		many := test("scripts/test/native/many", "-run=^TestMany$")
 		many.Env = append(os.Environ(), "URBD_MANY=1000")
 		steps = append(steps, many)
-	}
-	if last := gotool.Upgradable[0]; gotool.HasCommit(last) { // Some of them build that release.
-		if err := gotool.FetchModules(ctx, last); err != nil {
-			return err
-		}
 	}
 	for _, step := range steps {
 		if err := runAloud(step); err != nil {
