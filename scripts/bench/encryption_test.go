@@ -39,7 +39,9 @@ func newCPUSubject(t *testing.T, name string, disks int, o native.Options) *cpuS
 	c := native.New(t, o)
 	c.Nodes[0].Run("urbdadm", "primary", native.Resource)
 	s := &cpuSubject{server: server{name: name, socket: c.Nodes[0].Socket(native.Minor(0, 0))}}
-	c.Each(func(n *native.Node) { s.pids = append(s.pids, n.Daemon().Pid()) })
+	for _, n := range c.Nodes {
+		s.pids = append(s.pids, n.Daemon().Pid())
+	}
 	for _, pid := range s.pids[:2] {
 		if err := await(t.Context(), "the thread of an engine", func() bool { return s.engines.findNext(pid) }); err != nil {
 			t.Fatal(err)
