@@ -20,7 +20,7 @@ var (
 	undoDataMiB   = flag.Int64("undo-data-mib", 256, "how much data that volume has, and the volume of a first backup to restic")
 	undoChangeMiB = flag.Int64("undo-change-mib", 100, "how much of that volume changes")
 	undoRunKiB    = flag.Int64("undo-run-kib", 4, "the length of each change before a snapshot or a rollback")
-	undoSums      = flag.Bool("undo-checksums", false, "the disks have checksums")
+	undoSums      = flag.Bool("undo-checksums", true, "the disks have checksums, as init gives them")
 )
 
 func undoSizes() (size, data, change int64) {
