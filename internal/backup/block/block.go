@@ -8,6 +8,8 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"fmt"
+	"runtime"
+	"sync"
 )
 
 const (
@@ -159,11 +161,31 @@ func (b *Batch) Each(do func(r Run, data []byte, hashes []Hash) error) error {
 	return nil
 }
 
-// Hash computes the hashes of the batch from its data.
+// Hash computes the hashes of the batch from its data, on several CPUs.
 func (b *Batch) Hash() {
-	b.Hashes = append(b.Hashes[:0], make([]Hash, len(b.Data)/Size)...)
-	_ = b.Each(func(r Run, data []byte, hashes []Hash) error { // It cannot fail.
-		HashAll(hashes, r.First, data)
-		return nil
-	})
+	const leastShare = 64 // Fewer blocks are not worth waking a thread.
+	count := int64(len(b.Data) / Size)
+	b.Hashes = append(b.Hashes[:0], make([]Hash, count)...)
+	cpus := int64(runtime.NumCPU())
+	share := max(leastShare, (count+cpus-1)/cpus)
+	var others sync.WaitGroup
+	for from := share; from < count; from += share {
+		others.Go(func() { b.hashPart(from, from+share) })
+	}
+	b.hashPart(0, share)
+	others.Wait()
+}
+
+// hashPart computes the hashes with the indexes between from and to.
+func (b *Batch) hashPart(from, to int64) {
+	at := int64(0)
+	for _, r := range b.Runs {
+		if r.IsZero {
+			continue
+		}
+		if first, end := max(at, from), min(at+r.Count, to); first < end {
+			HashAll(b.Hashes[first:end], r.First+first-at, b.Data[first*Size:])
+		}
+		at += r.Count
+	}
 }

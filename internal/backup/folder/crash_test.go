@@ -113,7 +113,7 @@ func readVisible(dir *confined.Dir, name string) (c content, _ error) {
 	}
 	defer layers.close()
 	c = content{image.Size, map[int64]byte{}}
-	g := &gatherer{data: make([]byte, block.PerBatch*block.Size), take: func(b *block.Batch) error {
+	g := &gatherer{pile: pile{room: make([]byte, block.PerBatch*block.Size)}, take: func(b *block.Batch) error {
 		return b.Each(func(r block.Run, data []byte, _ []block.Hash) error {
 			for i := range r.Count {
 				c.blocks[r.First+i] = data[i*block.Size]

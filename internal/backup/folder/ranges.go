@@ -31,7 +31,7 @@ func (r *Reader) ReadRuns(ctx context.Context, volume int, runs []block.Run, tak
 	}
 	buffer := rangeBuffers.Get().(*[block.PerBatch * block.Size]byte)
 	defer rangeBuffers.Put(buffer)
-	g := &gatherer{data: buffer[:], take: func(b *block.Batch) error {
+	g := &gatherer{pile: pile{room: buffer[:]}, take: func(b *block.Batch) error {
 		if take == nil {
 			return ctx.Err()
 		}

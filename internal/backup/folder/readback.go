@@ -177,8 +177,8 @@ type survey struct {
 	damage map[int64]error // The key is the number of a state.
 	newest map[int]finding // The key is the number of a volume.
 
-	data           []byte
-	stored, actual [block.PerBatch]block.Hash
+	pile   pile
+	stored [block.PerBatch]block.Hash
 }
 
 // A finding is what is wrong with one volume of a state.
@@ -202,7 +202,7 @@ type part struct {
 
 func (w *Writer) newSurvey(ctx context.Context, progress Progress) *survey {
 	s := &survey{Writer: w, ctx: ctx, progress: progress, withData: true, withSums: true, damage: map[int64]error{}, newest: map[int]finding{},
-		data: make([]byte, block.PerBatch*block.Size)}
+		pile: pile{room: make([]byte, block.PerBatch*block.Size)}}
 	for _, state := range w.catalog.States {
 		s.total += state.Changed
 	}
@@ -361,6 +361,7 @@ func (s *survey) readPart(p *part, from, to int64, f *finding) error {
 		sum.Toggle(s.stored[:next.Count]...)
 		return err
 	}
+	defer s.pile.empty()
 	err := p.own.walkAhead([]block.Run{{First: from, Count: to - from}}, needs(s.withData), func(next piece) error {
 		for number := next.First; len(f.rotten) > 0 && number < next.End(); number++ {
 			delete(f.rotten, number)
@@ -375,33 +376,43 @@ func (s *survey) readPart(p *part, from, to int64, f *finding) error {
 		}
 		return err
 	})
+	if err == nil {
+		err = s.checkPile(f)
+	}
 	if err == nil && s.withSums && sum != p.volume.Sum {
 		return damaged("%s does not have the blocks that were stored", imagePath(p.volume.Layer))
 	}
 	return err
 }
 
-// readPiece holds the blocks of a piece against s.stored.
+// readPiece adds a piece to the pile. s.stored has its hashes.
 func (s *survey) readPiece(p piece, f *finding) error {
-	data, actual := s.data[:p.Count*block.Size], s.actual[:p.Count]
-	s.done += int64(len(data))
-	if _, err := p.layer.data.ReadAt(data, p.at); isDamage(p.layer.explain(err)) {
-		clear(actual)
-	} else if err != nil {
-		return err
-	} else {
-		block.HashAll(actual, p.First, data)
-	}
-	for i := range p.Count {
-		if actual[i] == s.stored[i] {
-			continue
+	if !s.pile.hasRoomFor(p) {
+		if err := s.checkPile(f); err != nil {
+			return err
 		}
+	}
+	data, stored := s.pile.add(p)
+	copy(stored, s.stored[:])
+	s.done += int64(len(data))
+	_, err := p.layer.data.ReadAt(data, p.at)
+	if isDamage(p.layer.explain(err)) {
+		clear(data) // Zeroes are never stored, so all these blocks count as rotten.
+		return nil
+	}
+	return err
+}
+
+// checkPile notes the rotten blocks of the pile, and empties it.
+func (s *survey) checkPile(f *finding) error {
+	defer s.pile.empty()
+	return s.pile.check(func(in *piece, number int64) error {
 		if f.rotten == nil {
 			f.rotten = map[int64]bool{}
 		}
-		if f.rotten[p.First+i], f.rot = true, p.misfit(p.First+i); len(f.rotten) > mostRotten {
+		if f.rotten[number], f.rot = true, in.misfit(number); len(f.rotten) > mostRotten {
 			return f.rot
 		}
-	}
-	return nil
+		return nil
+	})
 }

@@ -178,7 +178,7 @@ func (r *Reader) Read(ctx context.Context, volume int, take func(*block.Batch) e
 	if v == nil {
 		return fmt.Errorf("the state %s has no volume %d: 'urbdadm backup --list' shows the volumes", r.state.Name(), volume)
 	}
-	g := &gatherer{data: make([]byte, block.PerBatch*block.Size), take: func(b *block.Batch) error { return errors.Join(take(b), ctx.Err()) }}
+	g := &gatherer{pile: pile{room: make([]byte, block.PerBatch*block.Size)}, take: func(b *block.Batch) error { return errors.Join(take(b), ctx.Err()) }}
 	err := r.gather(g, v)
 	for before := int64(-1); g.failed == nil && mayBeMerged(err) && g.next > before; err = r.gather(g, v) {
 		before = g.next
@@ -220,9 +220,7 @@ func (r *Reader) gather(g *gatherer, v *Volume) error {
 // A gatherer reads pieces, holds them against their hashes, and hands them on in batches.
 type gatherer struct {
 	take   func(*block.Batch) error
-	batch  block.Batch
-	data   []byte // The batch's data are the start of it.
-	stored [block.PerBatch]block.Hash
+	pile   pile
 	sum    block.Hash
 	next   int64 // The blocks below this one have been handed on.
 	failed error // It is that of take.
@@ -242,7 +240,7 @@ func (g *gatherer) read(layers chain, runs []block.Run) error {
 			left = append(left, block.Run{First: first, Count: run.End() - first})
 		}
 	}
-	g.batch = block.Batch{}
+	g.pile.empty()
 	if err := layers.walkAhead(left, dataAndHashes, g.add); err != nil {
 		return err
 	}
@@ -253,36 +251,29 @@ func (g *gatherer) add(p piece) error {
 	if p.IsZero {
 		return nil
 	}
-	b := &g.batch
-	if len(b.Hashes)+int(p.Count) > block.PerBatch {
+	if !g.pile.hasRoomFor(p) {
 		if err := g.flush(); err != nil {
 			return err
 		}
 	}
-	at, stored := len(b.Hashes), g.stored[:p.Count]
-	b.Runs, b.Hashes = block.Append(b.Runs, p.Run), append(b.Hashes, stored...)
-	b.Data = g.data[:len(b.Hashes)*block.Size]
-	if err := p.read(b.Data[at*block.Size:], stored); isDamage(err) && !errors.Is(err, ErrDamaged) {
+	err := p.read(g.pile.add(p))
+	if isDamage(err) && !errors.Is(err, ErrDamaged) {
 		return damaged("%v", err)
-	} else if err != nil {
-		return err
 	}
-	block.HashAll(b.Hashes[at:], p.First, b.Data[at*block.Size:])
-	for i := range stored {
-		if stored[i] != b.Hashes[at+i] {
-			return p.misfit(p.First + int64(i))
-		}
-	}
-	return nil
+	return err
 }
 
 func (g *gatherer) flush() error {
-	if len(g.batch.Runs) == 0 {
+	b := &g.pile.Batch
+	if len(b.Runs) == 0 {
 		return nil
 	}
-	g.sum.Toggle(g.batch.Hashes...)
-	g.next = g.batch.End()
-	g.failed = g.take(&g.batch)
-	g.batch = block.Batch{Runs: g.batch.Runs[:0], Hashes: g.batch.Hashes[:0]}
+	defer g.pile.empty()
+	if err := g.pile.check((*piece).misfit); err != nil {
+		return err
+	}
+	g.sum.Toggle(b.Hashes...)
+	g.next = b.End()
+	g.failed = g.take(b)
 	return g.failed
 }

@@ -1,0 +1,45 @@
+package folder
+
+import (
+	"github.com/urbd/urbd/internal/backup/block"
+)
+
+// A pile collects pieces that are read, so that they are hashed as one batch, which several CPUs can share.
+type pile struct {
+	block.Batch
+	room   []byte // The batch's data are the start of it. It has block.PerBatch blocks.
+	pieces []piece
+	stored []block.Hash
+}
+
+func (p *pile) hasRoomFor(next piece) bool { return len(p.stored)+int(next.Count) <= block.PerBatch }
+
+// add returns where the caller has to put the data of a piece, and its stored hashes.
+func (p *pile) add(next piece) (data []byte, stored []block.Hash) {
+	at := len(p.stored)
+	p.pieces, p.stored = append(p.pieces, next), append(p.stored, make([]block.Hash, next.Count)...)
+	p.Runs, p.Data = block.Append(p.Runs, next.Run), p.room[:len(p.stored)*block.Size]
+	return p.Data[at*block.Size:], p.stored[at:]
+}
+
+// check hashes the batch, and calls misfit for each block that does not fit its stored hash, until that fails.
+func (p *pile) check(misfit func(in *piece, number int64) error) error {
+	p.Hash()
+	at := 0
+	for i := range p.pieces {
+		in := &p.pieces[i]
+		for number := in.First; number < in.End(); number, at = number+1, at+1 {
+			if p.Hashes[at] == p.stored[at] {
+				continue
+			}
+			if err := misfit(in, number); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (p *pile) empty() {
+	p.Runs, p.Data, p.pieces, p.stored = p.Runs[:0], nil, p.pieces[:0], p.stored[:0]
+}
