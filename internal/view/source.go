@@ -43,8 +43,8 @@ func (f *frozen) Gather(number int, p []byte, ranges []Range) error {
 	for len(ranges) > 0 {
 		var err error
 		gap := f.courtesy.cheapGap()
-		count := scattered(ranges)
-		if gap == 0 && count > 1 && isAligned(p[:blockSize]) {
+		count := scattered(ranges, gap)
+		if count > 1 && isAligned(p[:blockSize]) {
 			count, err = v.gatherRow(p, ranges[:count])
 		} else {
 			var length int64
@@ -91,10 +91,13 @@ func (v *volume) gather(p []byte, ranges []Range) error {
 	return nil
 }
 
-// scattered returns how many of the first ranges are short and of whole blocks.
-func scattered(ranges []Range) int {
-	if i := slices.IndexFunc(ranges, func(r Range) bool { return r.Length > longestShared || (r.Offset|r.Length)%blockSize != 0 }); i >= 0 {
-		return i
+// scattered returns how many of the first ranges are short, of whole blocks, and more than gap before the next one.
+func scattered(ranges []Range, gap int64) int {
+	for i, r := range ranges {
+		hasNeighbour := gap > 0 && i+1 < len(ranges) && ranges[i+1].Offset-r.End() <= gap
+		if hasNeighbour || r.Length > longestShared || (r.Offset|r.Length)%blockSize != 0 {
+			return i
+		}
 	}
 	return len(ranges)
 }

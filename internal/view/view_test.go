@@ -125,6 +125,16 @@ func TestNeighboursShareARequest(t *testing.T) {
 	}
 }
 
+// A disk that seeks, or seems to under load, must not cost a round trip to the daemon for each range.
+func TestRangesWithoutNeighboursShareARow(t *testing.T) {
+	ranges := []Range{{0, 4096}, {4 << 20, 4096}, {8 << 20, 4096}, {8<<20 + 64<<10, 4096}, {16 << 20, 512}}
+	for gap, want := range map[int64]int{0: 4, 8 << 10: 4, 100 << 10: 2, 4 << 20: 0} {
+		if count := scattered(ranges, gap); count != want {
+			t.Errorf("with gaps of %d: a row of %d ranges, want %d", gap, count, want)
+		}
+	}
+}
+
 func TestKinship(t *testing.T) {
 	stored := Lineage{Current: 30, Ancestors: []uint64{20, 10}, Disk: 1}
 	for _, c := range []struct {

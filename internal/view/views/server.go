@@ -186,6 +186,7 @@ func (o *Opened) send(out *bufio.Writer, syncs <-chan pendingSums) error {
 	next, rest := o.View.Old(), time.NewTimer(restTime)
 	defer rest.Stop()
 	var awaited pendingSums
+	unflushed := 0              // So many answers wait in out.
 	for questions := syncs; ; { // out keeps its first error, and Flush returns it.
 		var wantsSync bool
 		var sums protocol.Sums
@@ -217,9 +218,14 @@ func (o *Opened) send(out *bufio.Writer, syncs <-chan pendingSums) error {
 		if wantsSync {
 			_ = protocol.Frame{Kind: protocol.Synced, Offset: o.View.Busy(), Length: uint32(len(sums))}.Write(out)
 			_, _ = out.Write(sums)
+			unflushed++
 		}
-		// Old blocks may wait in the buffer, because the owner needs them only with its next Synced.
-		if _, err := out.Write(nil); err != nil || wantsSync && out.Flush() != nil {
+		// Old blocks may wait in the buffer, because the owner needs them only with its next Synced. The answers to questions
+		// that came together leave together, because each flush wakes the owner.
+		if wantsSync && (len(syncs) == 0 || unflushed == mostPending) {
+			_, unflushed = out.Flush(), 0
+		}
+		if _, err := out.Write(nil); err != nil {
 			return o.View.Err()
 		}
 	}
