@@ -121,7 +121,7 @@ func readEnv(path string) (env []string, _ error) {
 }
 
 // repository is for a place that is one. alive may be nil.
-func (p Place) repository(alive func()) (*restic.Repository, error) {
+func (p Place) repository(stderr io.Writer, alive func()) (*restic.Repository, error) {
 	p, err := p.WithKeys("", "")
 	if err != nil {
 		return nil, err
@@ -132,5 +132,5 @@ func (p Place) repository(alive func()) (*restic.Repository, error) {
 			location = "sftp:" + host + ":" + location
 		}
 	}
-	return &restic.Repository{Location: location, Password: p.Keys.Password, Env: p.Keys.Env, Alive: alive}, nil
+	return &restic.Repository{Location: location, Password: p.Keys.Password, Env: p.Keys.Env, Alive: alive, Stderr: stderr}, nil
 }

@@ -100,7 +100,8 @@ type Reader interface {
 
 	// Differences calls found for runs that cover all blocks in which a volume differs from present. Unless base is empty, present
 	// is known to have the data of the state with that name, which spares most reads. present may be nil then, and the runs may be
-	// longer. The error is errors.ErrUnsupported if the place cannot compare.
+	// longer. A run of zeroes is a hole of the state that has not been compared. The error is errors.ErrUnsupported if the place
+	// cannot compare.
 	Differences(ctx context.Context, volume int, present io.ReaderAt, base string, found func(block.Run), progress folder.Progress) error
 }
 
@@ -149,7 +150,7 @@ func (p Place) connect(ctx context.Context, stderr io.Writer, first func(*link.C
 // Open opens the state that has a name or a number, or with "" the newest one. ssh writes its messages to stderr.
 func (p Place) Open(ctx context.Context, state string, stderr io.Writer) (Reader, error) {
 	if p.Restic != "" {
-		repository, err := p.repository(nil)
+		repository, err := p.repository(stderr, nil)
 		if err != nil {
 			return nil, err
 		}
@@ -183,7 +184,7 @@ func (p Place) Do(ctx context.Context, o folder.Order, progress folder.Progress,
 		}
 	}()
 	if p.Restic != "" {
-		repository, err := p.repository(nil)
+		repository, err := p.repository(stderr, nil)
 		if err != nil {
 			return out, err
 		}

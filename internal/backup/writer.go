@@ -28,7 +28,7 @@ func (o *Options) openWriter(ctx context.Context, known string) (writer, error) 
 	p := o.Place
 	if p.Restic != "" {
 		var signs atomic.Int64
-		repository, err := p.repository(func() {
+		repository, err := p.repository(o.Stderr, func() {
 			if o.Progress != nil {
 				o.Progress(Waiting, signs.Add(1), 0)
 			}

@@ -32,13 +32,14 @@ type Repository struct {
 	Password string
 	Env      []string // These are the keys of the store, as NAME=VALUE.
 
-	Alive func() // If it is not nil, it is called each second in which restic has read or written.
+	Alive  func()    // If it is not nil, it is called each second in which restic has read or written.
+	Stderr io.Writer // If it is not nil, it hears of each wait for a lock.
 }
 
 // These are the failures of restic that its callers tell apart.
 var (
 	ErrPassword = errors.New("the password does not open the repository. Check the file of --password-file")
-	errLocked   = fmt.Errorf("%w, or a restic that was killed has left a lock, which ends after 30 minutes", folder.ErrBusy)
+	errLocked   = fmt.Errorf("%w, or a restic that was killed has left a lock", folder.ErrBusy)
 	errMissing  = missing{}
 	errFaulty   = errors.New("restic has found errors in the repository")
 )
@@ -53,6 +54,7 @@ func (missing) Unwrap() error { return folder.ErrNoCatalog }
 var (
 	saysPassword = pattern.Lazy(`wrong password or no key found`)
 	saysLocked   = pattern.Lazy(`repository is already locked`)
+	saysHolder   = pattern.Lazy(`locked (?:exclusively )?by PID (\d+) on ([\w.-]+) .*\slock was created at ([\d-]+ [\d:]+)`)
 	saysMissing  = pattern.Lazy(`unable to open config file:.*(no such file|(file|key|bucket|name|config/>) does not exist|object doesn't exist|(Blob|Container)NotFound|\(404\))`)
 	saysFaulty   = pattern.Lazy(`repository contains errors`)
 	saysSkipped  = pattern.Lazy(`Ignoring "?[0-9a-f]{8}|(could not|failed to) load snapshot`)
@@ -158,7 +160,7 @@ func (r *Repository) withLogin() string {
 
 // do runs restic to its end. If a lock is in the way, it has restic remove those that are stale, and tries once more.
 func (r *Repository) do(ctx context.Context, c *run) error {
-	for began := time.Now(); ; {
+	for began, isFirst := time.Now(), true; ; isFirst = false {
 		err := r.doOnce(ctx, c)
 		if errors.Is(err, errLocked) && r.doOnce(ctx, &run{args: []string{"unlock"}}) == nil {
 			err = r.doOnce(ctx, c)
@@ -166,6 +168,9 @@ func (r *Repository) do(ctx context.Context, c *run) error {
 		waited := time.Since(began)
 		if !errors.Is(err, errLocked) || waited >= c.lockPatience {
 			return err
+		}
+		if isFirst && r.Stderr != nil {
+			fmt.Fprintf(r.Stderr, "Waiting, because %v.\n", err)
 		}
 		if err := pause.For(ctx, min(time.Second+waited/8, 30*time.Second)); err != nil {
 			return err
@@ -244,7 +249,7 @@ func (c *run) explain(err error) error {
 	case code == exitPassword || saysPassword().MatchString(words):
 		return ErrPassword
 	case code == exitLocked || saysLocked().MatchString(words):
-		return errLocked
+		return lockedBy(words)
 	case code == exitMissing || code == 1 && saysMissing().MatchString(words):
 		return errMissing
 	case code < 0:
@@ -253,4 +258,13 @@ func (c *run) explain(err error) error {
 		return fmt.Errorf("%w: %s", errFaulty, c.said.gist())
 	}
 	return fmt.Errorf("'restic %s' has failed: %s", c.args[0], cmp.Or(c.said.gist(), err.Error()))
+}
+
+// lockedBy returns errLocked with the holder that restic has named. Only on the holder's machine can restic see that it has ended.
+func lockedBy(words string) error {
+	whose, where := "", "its machine"
+	if holder := saysHolder().FindStringSubmatch(words); holder != nil {
+		whose, where = fmt.Sprintf(": that of process %s on %s, made at %s", holder[1], holder[2], holder[3]), holder[2]
+	}
+	return fmt.Errorf("%w%s. If that restic has ended, 'restic unlock' on %s removes the lock. It also ends after 30 minutes", errLocked, whose, where)
 }
