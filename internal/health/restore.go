@@ -36,7 +36,10 @@ func (j *judge) restore() {
 	if strings.HasPrefix(last.Folder, "/") && primary != last.Node {
 		last.Folder = last.Node + ":" + last.Folder
 	}
-	f.Advise(giveUp+" To finish the restore, wait for its command, or repeat that if it has ended.", slices.Concat(commands, repeatRestore(primary, last, name))...)
+	advice := fmt.Sprintf("Wait for its command, if that still runs. If it was a rollback, 'urbdadm rollback %s %s' finishes it, "+
+		"and 'urbdadm rollback %[1]s before-rollback-NUMBER' brings the earlier data back: take the newest such name in 'urbdadm snapshot %[1]s --list'. "+
+		"If no state can be had, %[3]s Otherwise finish the restore.", name, last.State, giveUp)
+	f.Advise(advice, slices.Concat(commands, repeatRestore(primary, last, name))...)
 	j.add(f)
 }
 

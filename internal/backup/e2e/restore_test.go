@@ -171,7 +171,7 @@ func TestRestore_RepeatedAfterInterruption(t *testing.T) {
 	c.InSync()
 	expectUnfinished := func(n *native.Node) {
 		t.Helper()
-		adm(t, n, "", "health r0", 2, "has not ended", "--state "+statesIn(t, n, folder)[0].Name)
+		adm(t, n, "", "health r0", 2, "has not ended", "before-rollback-NUMBER", "--state "+statesIn(t, n, folder)[0].Name)
 		adm(t, n, "", backUp+" --force", 4, "has only a part")
 		adm(t, n, "", "view r0 --force -- true", 125, "has only a part")
 		if client, err := native.Dial(n.Socket(native.Minor(slices.Index(c.Nodes, n), 0))); err == nil {
