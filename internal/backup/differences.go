@@ -23,7 +23,10 @@ type comparingReader struct{ folderReader }
 
 func (r comparingReader) Differences(ctx context.Context, volume int, present io.ReaderAt, base string, found func(block.Run), progress folder.Progress) error {
 	if base != "" {
-		return r.DifferencesTo(ctx, volume, base, func(run block.Run) error { found(run); return nil })
+		return r.DifferencesTo(ctx, volume, base, func(run block.Run) error {
+			found(block.Run{First: run.First, Count: run.Count}) // A link sends them all as runs of zeroes.
+			return nil
+		})
 	}
 	// So many blocks of zeroes in the state count as different. To zero them is quicker than to read them, and sends nothing.
 	const longHole = 64 << 20 / block.Size

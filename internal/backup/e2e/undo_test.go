@@ -46,6 +46,18 @@ func TestRestore_WritesOnlyWhatDiffers(t *testing.T) {
 	expectVolumes(t, c, want)
 }
 
+func TestRestore_DoesNotCountLongHolesAsWritten(t *testing.T) {
+	c, folder := native.New(t, native.Options{DiskMB: 144}), t.TempDir()+"/r0"
+	alpha := c.Nodes[0]
+	alpha.Run("urbdadm", "primary", r0)
+	write(t, c, 0, 130*mib, noise(0, block))
+	adm(t, alpha, "", "backup r0 "+folder, 0)
+	write(t, c, 0, 130*mib, noise(1, 3*block))
+	write(t, c, 0, mib, noise(2, block))
+	adm(t, alpha, "", "restore "+folder+" r0 --yes", 0, "\n12", "has 130", "long holes")
+	expectNewest(t, alpha, folder, contentOf(t, c, 0))
+}
+
 // Neither a sender nor a receiver of 0.5 prunes a snapshot. The Primary takes one also if ssh leads to no other node.
 func TestSnapshot_OutlastsTheRuleOf05(t *testing.T) {
 	c, folder, noSSH := native.New(t, native.Options{DiskMB: 16}), t.TempDir()+"/r0", t.TempDir()

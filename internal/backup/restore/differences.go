@@ -29,9 +29,14 @@ type differences struct {
 	// The blocks are listed one by one, until that takes too much memory. The set has grains, which are larger in a large volume.
 	listed []block.Run
 	set    *grains.Set
+
+	holes int64 // So many of their bytes are holes of the state, which have not been compared.
 }
 
 func (d *differences) add(r block.Run) {
+	if r.IsZero {
+		d.holes += min(r.End()*block.Size, d.volume.Size) - r.First*block.Size
+	}
 	r.IsZero = false
 	if d.listed = block.Append(d.listed, r); d.set == nil && len(d.listed) <= block.MostListed {
 		return

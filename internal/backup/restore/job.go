@@ -54,7 +54,8 @@ type Job struct {
 	State   folder.State
 	Volumes []folder.Volume
 
-	Written int64 // Write has written or zeroed so many bytes.
+	// Write has written or zeroed so many bytes. Holes has those that it has zeroed without a comparison, and Written the others.
+	Written, Holes int64
 
 	isHeld      bool // Keep has held the state, and Write has not taken that hold over.
 	from        backup.Reader
@@ -217,8 +218,10 @@ func (j *Job) writeVolume(ctx context.Context, i int, progress folder.Progress) 
 		j.Written += j.Volumes[i].Size
 		return Volume(ctx, j.from, j.Volumes[i], j.targets[i], progress)
 	}
-	written, err := j.differences[i].write(ctx, j.targets[i], progress)
-	j.Written += written
+	d := j.differences[i]
+	written, err := d.write(ctx, j.targets[i], progress)
+	holes := min(d.holes, written) // The write may have failed before them.
+	j.Written, j.Holes = j.Written+written-holes, j.Holes+holes
 	return err
 }
 
@@ -422,6 +425,9 @@ func (j *Job) suspect(ctx context.Context, why error) {
 
 func (j *Job) warnOfRest(begun control.Restore) {
 	next := fmt.Sprintf("Repeat the command, which goes on with the state %s, or run 'urbdadm restore --give-up %s'.", begun.State, j.Name)
+	if j.Undo != "" {
+		next = fmt.Sprintf("Repeat the command, or bring the earlier data back with 'urbdadm rollback %s %s'.", j.Name, j.Undo)
+	}
 	if j.To.IsInPlace() {
 		j.warn("%s has only a part of the state. Do not use it before a restore has run to its end. %s", j.Name, next)
 	} else {

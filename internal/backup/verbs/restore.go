@@ -181,6 +181,9 @@ func (c *restoreCall) run(ctx context.Context) error {
 	if c.resource != nil {
 		fmt.Fprintf(c.Out, "%s had to be written.\n", bytesOf(j.Written))
 	}
+	if j.Holes > 0 {
+		fmt.Fprintf(c.Out, "The state also has %s of long holes. They were zeroed, which is quicker than to compare them.\n", bytesOf(j.Holes))
+	}
 	if left := j.To.Last(); left.IsUnfinished() {
 		terminal.Labelled(c.Err, "warning", fmt.Sprintf("The restore of volume %d is still unfinished.", left.Volumes[0]))
 	}
