@@ -165,6 +165,9 @@ func TestChartsRights(t *testing.T) {
 			t.Errorf("the eviction on %s says %v", node, err)
 		}
 	}
+	t.Log("No budget wants more guards than it has, which is what kube-prometheus's KubePdbNotEnoughHealthyPods looks at.")
+	guard(map[string]decide.Hold{"b": decide.Needed, "c": decide.Late, "d": decide.Needed})
+	p.awaitScript(`test "$(kubectl -n storage get pdb urbd-csi-guard-needed -o 'jsonpath={.status.desiredHealthy} {.status.currentHealthy} {.status.disruptionsAllowed}')" = "3 3 0"`)
 	guard(map[string]decide.Hold{"b": decide.Spare})
 	pods, has, err := c.readGuards(ctx)
 	if err != nil || len(has) != 1 || !has["b"].IsReady || pods["b"].Spec.Containers[0].Image != "urbd:next" {

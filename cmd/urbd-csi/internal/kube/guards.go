@@ -20,9 +20,6 @@ import (
 const (
 	holdLabel     = "urbd.github.io/guard" // Its value is a decide.Hold.
 	whyAnnotation = "urbd.github.io/why"
-
-	// allGuards is more than any cluster has nodes, so a budget that wants so many allows no eviction.
-	allGuards = 1_000_000
 )
 
 // Guard reads the guards, and makes them as plan says. They and their budgets belong to the chart's PodTemplate, and go with it.
@@ -39,10 +36,23 @@ func (c *Cluster) Guard(ctx context.Context, plan func(has map[string]decide.Gua
 		return err
 	}
 	wanted, spare := plan(has), 0
+	// A budget that wants all its guards allows no eviction. If it wanted more, monitors would raise an alert. It is raised
+	// before a guard joins it, and lowered by the call after the one in which a guard has left.
+	held := map[string]bool{}
+	for _, guards := range []map[string]decide.Guard{has, wanted} {
+		for node, g := range guards {
+			if g.Hold != decide.Spare {
+				held[node] = true
+			}
+		}
+	}
+	if err := c.setBudget(ctx, template, len(held), decide.Needed, decide.Late); err != nil {
+		return err
+	}
 	// No second eviction may become possible on the way. So guards leave the budget that allows one before that is lowered,
 	// and join it after it has been raised.
 	var isUnsafe bool
-	errs := []error{c.setBudget(ctx, template, allGuards, decide.Needed, decide.Late)}
+	var errs []error
 	for node, p := range pods {
 		if wanted[node].Hold != decide.Spare {
 			err := c.changeGuard(ctx, template, p, wanted[node])
