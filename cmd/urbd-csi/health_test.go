@@ -6,9 +6,21 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rs/zerolog"
+
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/controller"
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/decide"
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
 	"github.com/urbd/urbd/internal/health"
 )
+
+func TestHealthOfAClusterWithoutAgents(t *testing.T) {
+	var text strings.Builder
+	c := controller.New(controller.Options{}, &memoryCluster{nodes: []decide.Node{{Name: "alpha"}}}, zerolog.Nop())
+	if level := c.PrintHealth(t.Context(), &text); level != health.Warning || !strings.Contains(text.String(), "csi.kubeletDir") {
+		t.Errorf("it is %v: %s", level, &text)
+	}
+}
 
 func TestLongLostData(t *testing.T) {
 	needLong(t)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -100,4 +101,52 @@ func TestLongLeftovers(t *testing.T) {
 		check(t, s.admin().Remove(t.Context(), c.id, true, io.Discard))
 	}
 	s.awaitNothingLeft()
+}
+
+func TestLongLogicalVolumeWithoutARecord(t *testing.T) {
+	needLong(t)
+	s := newSite(t, time.Hour)
+	alpha, id := s.nodes[0], volume.IDFor("lost")
+	// The agent reaches LVM through nsenter. This one knows a single logical volume, which is a file.
+	disk, nsenter := s.dir+"/vg/urbd-"+id, s.dir+"/nsenter"
+	script := fmt.Sprintf("#!/bin/sh\ncase $6 in\nlvs) [ ! -e %[1]s ] || echo urbd-%[2]s 4194304 ;;\nlvremove) rm %[1]s ;;\nesac\n", disk, id)
+	check(t, os.WriteFile(nsenter, []byte(script), 0o755))
+	alpha.agent.Kill()
+	alpha.Shell(fmt.Sprintf("mount --bind %s $(command -v nsenter); mkdir %s/vg; truncate -s 4M %[3]s; ln -s %[3]s %[4]s", nsenter, s.dir, disk, volume.DiskOf(id)))
+	alpha.startAgent("--volume-group", "vg")
+	s.awaitHealth(health.Warning, "urbd-csi remove "+id)
+	check(t, s.admin().Remove(t.Context(), id, true, io.Discard))
+	if _, err := os.Stat(disk); err == nil {
+		t.Error("the logical volume is left")
+	}
+	s.awaitNothingLeft()
+}
+
+func TestLongRescueWithoutAWitness(t *testing.T) {
+	needLong(t)
+	for name, hasAnother := range map[string]bool{"another witness is named": true, "none is named": false} {
+		t.Run(name, func(t *testing.T) {
+			s := newSite(t, 10*time.Second, "delta")
+			alpha, beta := s.nodes[0], s.nodes[1]
+			lost := siteWitness{t, s.dir + "/witness", "10.77.0.200:7701"}
+			check(t, s.lab.TryRoot("ip", "link", "set", "lo", "up"))
+			witness := s.lab.StartRoot("witness", "urbd", "witness", "--state", lost.state, "--listen", lost.address)
+			witness.AwaitLog("token:")
+			s.useWitness(&lost)
+			c := s.newClaim("data", "ext4", 16*mib).create()
+			c.startPod(alpha)
+			c.write(alpha, "first")
+			witness.Kill()
+			beta.destroy()
+			s.awaitHealth(health.Critical, "urbd-csi rescue "+c.id)
+			if hasAnother {
+				s.useWitness(new(s.startWitness(7702)))
+			} else {
+				s.useWitness(nil)
+			}
+			c.rescue()
+			c.write(alpha, "second")
+			s.awaitHealth(health.OK)
+		})
+	}
 }

@@ -234,13 +234,14 @@ func (n *siteNode) spoilDisk(id string) {
 	n.agent.Signal(syscall.SIGCONT)
 }
 
-func (n *siteNode) startAgent() {
+func (n *siteNode) startAgent(flags ...string) {
 	program := []string{"sh", "-c", `PATH=$0:$PATH exec "$@"`, n.site.dir + "/bin", must(os.Executable())}
 	if n.release != "" {
 		program = []string{"sh", "-c", `PATH=$0:$PATH exec urbd-csi "$@"`, n.release}
 	}
-	n.agent = n.Start("agent", append(program, "agent", "--node", n.kubeName(), "--csi-socket", n.site.socket(n.Name), "--reserve-percent", "0",
-		"--kubelet-dir", kubeletDir, "--tls-dir", filepath.Join(n.site.dir, link.AgentName), "--nbd-helper", must(filepath.Abs(helperPath)))...)
+	program = append(program, "agent", "--node", n.kubeName(), "--csi-socket", n.site.socket(n.Name), "--reserve-percent", "0",
+		"--kubelet-dir", kubeletDir, "--tls-dir", filepath.Join(n.site.dir, link.AgentName), "--nbd-helper", must(filepath.Abs(helperPath)))
+	n.agent = n.Start("agent", append(program, flags...)...)
 }
 
 func (s *site) health() string {

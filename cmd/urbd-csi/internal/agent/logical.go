@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -213,13 +214,14 @@ func zeroDevice(ctx context.Context, path string) error {
 
 // removeDisk removes a volume's disk of either kind.
 func (a *Agent) removeDisk(ctx context.Context, v *volume.Volume) error {
-	if v.Group != "" && (linkedGroup(v.ID) != "" || a.hasGroup(v.Group)) {
-		sizes, err := a.logicalVolumes(ctx, v.Group)
+	linked := linkedGroup(v.ID) // It names the group also if all records are lost.
+	if group := cmp.Or(linked, v.Group); linked != "" || a.hasGroup(group) {
+		sizes, err := a.logicalVolumes(ctx, group)
 		if err == nil {
-			err = a.dropScratch(ctx, v.ID, v.Group+"/"+scratchName(v.ID), sizes[scratchName(v.ID)] > 0)
+			err = a.dropScratch(ctx, v.ID, group+"/"+scratchName(v.ID), sizes[scratchName(v.ID)] > 0)
 		}
-		if err == nil && sizes[logicalName(v.ID)] > 0 && linkedGroup(v.ID) != "" {
-			_, err = lvm(ctx, "lvremove", "--yes", v.Group+"/"+logicalName(v.ID))
+		if err == nil && sizes[logicalName(v.ID)] > 0 && linked != "" {
+			_, err = lvm(ctx, "lvremove", "--yes", group+"/"+logicalName(v.ID))
 		}
 		if a.measureGroups(ctx); err != nil {
 			return err

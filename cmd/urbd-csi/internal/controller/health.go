@@ -29,6 +29,9 @@ func (c *Controller) PrintHealth(ctx context.Context, out io.Writer) (worst heal
 			say(health.Warning, "node "+n.Name, strings.Join(n.Findings.Problems, " "))
 		}
 	}
+	if !slices.ContainsFunc(w.Sorted(), func(n *decide.Node) bool { return n.Topology != "" }) {
+		say(health.Warning, "nodes", "No kubelet knows an agent, so no claim gets a volume. Look at the pods urbd-csi-agent, and set the chart's csi.kubeletDir to the kubelet's --root-dir.")
+	}
 	all = slices.SortedFunc(slices.Values(all), func(a, b *volume.Volume) int { return a.Number - b.Number })
 	for _, v := range all {
 		level, text := u.condition(v, w)

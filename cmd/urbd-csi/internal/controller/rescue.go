@@ -76,7 +76,7 @@ func (c *Controller) Rescue(ctx context.Context, name, node string, isConfirmed 
 		}
 	}
 	if slices.ContainsFunc(v.Members, func(m volume.Member) bool { return w[m.Node] == nil }) {
-		fmt.Fprintf(out, "Its pod can run on %s, with one copy. Repeat this command when another node has room.\n", node)
+		fmt.Fprintf(out, "Its pod can run on %s, with one copy. The controller rebuilds the others when another node has room.\n", node)
 		return nil
 	}
 	fmt.Fprintf(out, "Its pod can run on %s now. The controller rebuilds the other copies, and the claim's events tell of failures.\n", node)

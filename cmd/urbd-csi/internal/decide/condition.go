@@ -125,6 +125,8 @@ func (w World) troublesOfMembers(v *volume.Volume) (troubles []string) {
 			troubles = append(troubles, m.Node+" is being set up.")
 		case n != nil && n.Declines:
 			troubles = append(troubles, "The agent on "+m.Node+" says: "+n.Silence+".")
+		case n == nil:
+			troubles = append(troubles, "The Node "+m.Node+" is deleted. Once that machine is off, another node with room takes its place.")
 		case w.IsAway(v, m):
 			troubles = append(troubles, m.Node+" is away. Bring it back; otherwise it is replaced, unless it is cordoned or no node has room.")
 		case !w.Answers(m.Node):
@@ -165,6 +167,8 @@ func (w World) troublesOfPods(v *volume.Volume, pods []Pod) []string {
 		return []string{"No member can run its pod. Another node joins if one fits the pod's tolerations and selectors."}
 	case pod.IsStuck: // The scheduler also goes by requests and by other pods.
 		return []string{"Its pod waits for a node, and can start only on a member. The pod's events say why it does not. Make room on one of them."}
+	case pod.Node != "" && user != pod.Node: // The kubelet may never ask for the volume, and then no agent knows of a failure.
+		return []string{"Its pod on " + pod.Node + " has not got it. If that lasts, look at the pod's events, and at that node's kubelet."}
 	case pod.Node != "" && pod.MayMove && !w.canLeave(pod):
 		return []string{"No node but " + pod.Node + " can run its pod, so that cannot fail over. Look at the other nodes' taints, and at the pod's selectors."}
 	}

@@ -73,7 +73,8 @@ func TestLabelsAndCondition(t *testing.T) {
 	}{
 		"no pod":                         {(*scene).idle, "ab", ok, ""},
 		"a rolling update":               {func(s *scene) { s.runsOn("a", "ab"); s.wishes.Pods = append(s.wishes.Pods, Pod{}) }, "a", ok, ""},
-		"a pod that has yet to mount":    {func(s *scene) { s.idle(); s.wishes.Pods = []Pod{{Node: "b"}} }, "b", ok, ""},
+		"a pod that has yet to mount":    {func(s *scene) { s.idle(); s.wishes.Pods = []Pod{{Node: "b"}} }, "b", warning, "pod on b has not got it"},
+		"one beside a Primary":           {func(s *scene) { s.wishes.Pods = []Pod{{Node: "b"}} }, "ab", warning, "pod on b has not got it"},
 		"a dead node":                    {func(s *scene) { s.kill("a") }, "b", warning, "a is away"},
 		"with a pod":                     {func(s *scene) { s.runsOn("a", "ab"); s.kill("a") }, "b", critical, "Its pod is on a"},
 		"a silent agent":                 {func(s *scene) { s.idle(); s.w["b"].Report = nil }, "ab", warning, "agent on b"},
@@ -107,6 +108,7 @@ func TestLabelsAndCondition(t *testing.T) {
 		"urbd has not judged":         {func(s *scene) { s.w["c"].Findings = &volume.Findings{Unknown: "Not judged."} }, "a", warning, "Not judged"},
 		"both disks have failed":      {func(s *scene) { s.failDisk("a"); s.failDisk("b") }, "a", critical, "attached again"},
 		"both disks are gone":         {func(s *scene) { s.wipe("a", "b") }, "ab", critical, "restore a backup"},
+		"which has been rescued":      {func(s *scene) { s.kill("b"); s.kill("c"); delete(s.w, "b"); delete(s.w, "c") }, "a", warning, "The Node b is deleted"},
 		"one disk is all that's left": {func(s *scene) { s.wipe("a", "c") }, "ab", critical, "urbd-csi rescue"},
 	} {
 		s := newScene("d")

@@ -100,7 +100,7 @@ func Next(v *volume.Volume, w World, all []*volume.Volume, wishes Wishes, overdu
 		return Step{Action: Store, Volume: next}
 	}
 	p := &placement{v: v, w: w, all: all, wishes: wishes}
-	for _, decide := range []func(Overdue) Step{p.follow, p.replace, p.changeWitness, p.join, p.converge, p.demote, p.complete, p.restock, p.evacuate, p.clean} {
+	for _, decide := range []func(Overdue) Step{p.follow, p.resume, p.replace, p.changeWitness, p.join, p.converge, p.demote, p.complete, p.restock, p.evacuate, p.clean} {
 		if step := decide(overdue); step.Action != Nothing {
 			return step
 		}

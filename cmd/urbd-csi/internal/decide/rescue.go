@@ -81,8 +81,42 @@ func Rescue(v *volume.Volume, w World, all []*volume.Volume, wishes Wishes, chos
 	if node = chosen; node == "" {
 		node = survivors[0]
 	}
-	next = v.Next()
-	p := &placement{v: v, w: w, all: all, wishes: wishes, chosen: slices.Clone(v.Members)}
+	return node, (&placement{v: v, w: w, all: all, wishes: wishes}).withoutDeleted(), nil
+}
+
+// resume rebuilds a volume that was rescued before any other node had room. Only a rescue gives a volume quorum after the
+// loss of two votes, so no data are given up here.
+func (p *placement) resume(overdue Overdue) Step {
+	v, w := p.v, p.w
+	if !slices.ContainsFunc(overdue.Members, func(node string) bool { return w[node] == nil }) || !w.HasSource(v) {
+		return Step{}
+	}
+	lost := namesOf(v.Members, func(m volume.Member) bool { return w.isLost(v, m) && w.IsAway(v, m) })
+	if len(lost)+int(count(w.hasLostWitness(v))) < 2 {
+		return Step{}
+	}
+	if next := p.withoutDeleted(); next != nil {
+		return Step{Action: Replace, Volume: next, Why: "It has lost " + prose.List(lost, "and") + ", and is rebuilt from its last disk."}
+	}
+	return Step{}
+}
+
+// hasLostWitness reports whether a volume has a witness that no member is known to reach.
+func (w World) hasLostWitness(v *volume.Volume) bool {
+	return v.HasWitness() && !slices.ContainsFunc(v.Members, func(m volume.Member) bool {
+		c := w.Copy(m.Node, v.ID)
+		return c != nil && reachesWitness(c)
+	})
+}
+
+// withoutDeleted returns the next generation, in which other nodes stand for the members whose Nodes are deleted. It returns
+// nil if there are no such members, or if no second node has room.
+func (p *placement) withoutDeleted() *volume.Volume {
+	v, w, next := p.v, p.w, p.v.Next()
+	p.chosen = slices.Clone(v.Members)
+	if w.hasLostWitness(v) { // It could give no new node a key. changeWitness gives the volume its third vote again.
+		next.Witness = &volume.Witness{}
+	}
 	for _, m := range v.Members {
 		if w[m.Node] != nil {
 			continue
@@ -98,7 +132,7 @@ func Rescue(v *volume.Volume, w World, all []*volume.Volume, wishes Wishes, chos
 		}
 	}
 	if disksOf(next) < 2 || slices.Equal(next.Members, v.Members) {
-		next = nil
+		return nil
 	}
-	return node, next, nil
+	return next
 }
