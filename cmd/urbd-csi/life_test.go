@@ -218,7 +218,7 @@ func TestTheLifeOfVolumes(t *testing.T) {
 			}
 		}
 	}
-	if _, err := link.NewClient(filepath.Join(s.dir, link.AgentName)).Report(t.Context(), target); err == nil {
+	if _, err := link.NewClient(filepath.Join(s.dir, link.AgentName)).Report(t.Context(), target, ""); err == nil {
 		t.Fatal("an agent answers to the certificate of an agent")
 	}
 

@@ -222,11 +222,11 @@ func daemonResources(name string) ([]control.Resource, error) {
 		return nil, err
 	}
 	defer daemon.Close()
-	all, err := client.Load(daemon, "")
+	all, err := client.Load(daemon, name)
 	if err != nil {
 		return nil, err
 	}
-	return slices.DeleteFunc(all.Resources, func(r control.Resource) bool { return name != "" && r.Name != name }), nil
+	return all.Resources, nil
 }
 
 func (a *agent) running() (*control.Resource, error) {

@@ -167,7 +167,10 @@ func (a *agent) definition() (*definition, error) {
 
 // state returns nil if the resource is not up.
 func (a *agent) state() (*control.Resource, error) {
-	all, err := client.Examine("")
+	all, err := client.Examine(a.job.Resource)
+	if err == nil && len(all.Resources) == 0 { // Only an answer about all resources shows the daemon's release then.
+		all, err = client.Examine("")
+	}
 	if errors.Is(err, netlink.ErrNoDaemon) {
 		return nil, nil
 	} else if err != nil {

@@ -83,8 +83,8 @@ func describe(c *volume.Copy, r *control.Resource) *volume.Copy {
 	return c
 }
 
-// Report says what the node has. Without its pool that is not known.
-func (a *Agent) Report() (*volume.Report, error) {
+// Report says what the node has of one volume, or with "" of all. Without its pool that is not known.
+func (a *Agent) Report(only string) (*volume.Report, error) {
 	if err := a.checkPool(); err != nil {
 		return nil, err
 	}
@@ -93,13 +93,16 @@ func (a *Agent) Report() (*volume.Report, error) {
 		return nil, err
 	}
 	r := &volume.Report{Daemon: volume.Running, Addresses: ownAddresses(), Sector: poolSector(), Copies: map[string]*volume.Copy{}}
-	all, err := resources("", reportPatience)
+	all, err := resources(only, reportPatience)
 	if errors.Is(err, netlink.ErrInterrupted) || errors.Is(err, syscall.EAGAIN) {
 		r.Daemon = volume.Stuck
 	} else if err != nil {
 		r.Daemon = volume.Absent
 	}
 	for _, id := range ids {
+		if only != "" && id != only {
+			continue
+		}
 		if c := held(id); c != nil {
 			c.IsZeroing, c.IsFilling = a.zeroingOf(id).isRunning(), a.isFilling(id)
 			r.Copies[id] = describe(c, control.FindResource(all, id))
@@ -109,7 +112,7 @@ func (a *Agent) Report() (*volume.Report, error) {
 	r.Groups = a.groups
 	a.mu.Unlock()
 	if a.NBDHelper == "" {
-		r.Unfit = unfitness(len(all) + 1)
+		r.Unfit = unfitness(len(ids) + 1)
 	}
 	if r.Host, err = os.Hostname(); err != nil {
 		return nil, err

@@ -232,7 +232,7 @@ func (c *Controller) prepareSnapshot(ctx context.Context, a *volume.Archive, v *
 	if v == nil || v.Phase != volume.Ready {
 		return "", notFound(a.Volume)
 	}
-	w := c.survey()
+	w := c.survey(v.ID)
 	if sender, err = c.prepareStore(ctx, a, v, w, t); err != nil {
 		return "", err
 	}

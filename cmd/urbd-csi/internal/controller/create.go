@@ -109,7 +109,7 @@ func (c *Controller) place(ctx context.Context, v, begun *volume.Volume, w decid
 		if v, err = c.vacate(ctx, begun, w); err != nil {
 			return nil, nil, err
 		}
-		w = c.survey()
+		w = c.survey(v.ID)
 	}
 	c.placing.Lock()
 	defer c.placing.Unlock()
@@ -186,7 +186,7 @@ func (c *Controller) offer(ctx context.Context, v *volume.Volume, w decide.World
 	if done, err := c.keep(ctx, v, w); done < v.Majority() {
 		return err
 	}
-	w = c.survey()
+	w = c.survey(v.ID)
 	for _, node := range decide.MayRun(v, w, c.usage(c.cluster.Volumes()).pods(v), decide.Overdue{}) {
 		if err := c.cluster.Label(ctx, node, v.ID, true); err != nil {
 			return err

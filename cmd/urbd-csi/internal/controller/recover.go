@@ -63,7 +63,7 @@ func (c *Controller) newestStates(ctx context.Context) ([]finding, error) {
 
 // PrintBackups lists all states of the location.
 func (c *Controller) PrintBackups(ctx context.Context, out io.Writer) error {
-	c.survey()
+	c.survey("")
 	all, err := c.newestStates(ctx)
 	for _, f := range all {
 		o, failure := c.consult(ctx, task.Task{Kind: task.List, Volume: f.Volume})
@@ -78,7 +78,7 @@ func (c *Controller) PrintBackups(ctx context.Context, out io.Writer) error {
 // Recover prints the objects that bring claims back. what is "all", a namespace, NAMESPACE/CLAIM, or the handle of one state.
 // Each claim gets its newest state otherwise, and remarks go to notes.
 func (c *Controller) Recover(ctx context.Context, what string, out, notes io.Writer) error {
-	c.survey()
+	c.survey("")
 	var all []finding
 	var err error
 	if h, isHandle := volume.ParseHandle(what); isHandle {
@@ -162,7 +162,7 @@ func (c *Controller) Forget(ctx context.Context, id string, isConfirmed bool, ou
 	switch {
 	case err != nil:
 		return err
-	case v != nil || len(c.survey().Holders(id)) > 0:
+	case v != nil || len(c.survey(id).Holders(id)) > 0:
 		return fmt.Errorf("%s still exists, and its backups stay. Delete its claim first", id)
 	case slices.ContainsFunc(c.cluster.Volumes(), func(v *volume.Volume) bool { return v.Phase == volume.Creating && strings.HasPrefix(v.Source, id+"@") }):
 		return fmt.Errorf("a claim is being filled from a state of %s. Wait for that", id)

@@ -92,7 +92,7 @@ func (c *Controller) awaitRebuild(ctx context.Context, id, node string, out io.W
 		}
 		for _, n := range c.world() { // No rounds ask the silent agents again.
 			if found[0].Member(n.Name) != nil {
-				c.ask(n)
+				c.ask(n, "")
 			}
 		}
 		v, w := found[0], c.world()
@@ -117,7 +117,7 @@ func (c *Controller) Remove(ctx context.Context, id string, isConfirmed bool, ou
 	if err != nil {
 		return err
 	}
-	w := c.survey()
+	w := c.survey(id)
 	holders := w.Holders(id)
 	if len(found) == 0 && len(holders) == 0 {
 		return fmt.Errorf("no Secret and no node that answers has %s. 'urbd-csi leftovers' lists the volumes", id)
@@ -153,7 +153,7 @@ func (c *Controller) Remove(ctx context.Context, id string, isConfirmed bool, ou
 
 // PrintLeftovers lists the volumes that have no PersistentVolume.
 func (c *Controller) PrintLeftovers(out io.Writer) {
-	w, all, claims := c.survey(), c.cluster.Volumes(), c.cluster.Claims()
+	w, all, claims := c.survey(""), c.cluster.Volumes(), c.cluster.Claims()
 	for _, id := range w.Unowned(all) {
 		all = append(all, cmp.Or(w.Recorded(id), &volume.Volume{ID: id}))
 	}

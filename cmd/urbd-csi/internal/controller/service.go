@@ -90,7 +90,7 @@ func (s Service) DeleteVolume(ctx context.Context, q *csi.DeleteVolumeRequest) (
 				return err
 			}
 		}
-		for ; ctx.Err() == nil; w = s.survey() {
+		for ; ctx.Err() == nil; w = s.survey(v.ID) {
 			step := decide.Next(v, w, nil, decide.Wishes{}, decide.Overdue{})
 			if err := s.take(ctx, v, w, step); err != nil || step.Action != decide.Remove {
 				return err
@@ -127,7 +127,7 @@ func (s Service) ControllerExpandVolume(ctx context.Context, q *csi.ControllerEx
 		if err := s.apply(ctx, v, w); err != nil {
 			return fmt.Errorf("%s has not grown yet. Before Linux 6.16 a volume in use grows at its pod's next start: %w", v.ID, err)
 		}
-		return notGrown(v, s.survey())
+		return notGrown(v, s.survey(v.ID))
 	})
 }
 

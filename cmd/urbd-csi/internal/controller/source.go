@@ -68,7 +68,7 @@ func (c *Controller) fitState(ctx context.Context, v *volume.Volume, size *csi.C
 }
 
 func (c *Controller) fitOriginal(ctx context.Context, v *volume.Volume, size *csi.CapacityRange) error {
-	w := c.survey()
+	w := c.survey("")
 	original, readers, err := c.originalOf(ctx, v, w)
 	if err != nil {
 		return err
@@ -146,7 +146,7 @@ func (c *Controller) prepareFill(ctx context.Context, v *volume.Volume, t *task.
 		t.Location, err = c.location(ctx)
 		return v.Members[0].Node, err
 	}
-	w := c.survey()
+	w := c.survey("")
 	original, readers, err := c.originalOf(ctx, v, w)
 	if err != nil {
 		return "", err

@@ -20,7 +20,7 @@ func (c *Controller) load(ctx context.Context, id string, mayAdopt bool) (*volum
 	if err != nil {
 		return nil, nil, err
 	}
-	w := c.survey()
+	w := c.survey(id)
 	var v, newer *volume.Volume
 	switch r := w.Recorded(id); {
 	case len(found) > 1:

@@ -3,6 +3,7 @@ package controller
 import (
 	"context"
 	"errors"
+	"maps"
 	"net/netip"
 	"slices"
 	"sync"
@@ -20,35 +21,80 @@ const (
 	findingsLimit = 30 * time.Second
 )
 
-// answer is what an agent has said to a question, or why it has not.
+// answer is what an agent has said to the last questions, or why it has not.
 type answer struct {
-	asked   time.Time
+	asked   time.Time // The time of the latest question.
 	report  *volume.Report
 	err     error
 	failing time.Time // Since when there is no report.
+
+	askedAll time.Time            // The time of the latest question about all volumes.
+	askedOne map[string]time.Time // By volume, those of the questions about it alone that came after askedAll.
+}
+
+// with adds the outcome of a question about one volume, or with "" about all. Each copy, and what concerns the whole node, is
+// from the latest question about it. The old report is not changed, because others may be reading it.
+func (a answer) with(asked time.Time, id string, r *volume.Report, err error) answer {
+	isLatest := !asked.Before(a.asked)
+	switch {
+	case err != nil && (isLatest || id == "" && asked.After(a.askedAll) && a.report != nil): // The other copies must not age unnoticed.
+		if a.err == nil {
+			a.failing = asked
+		}
+		return answer{asked: asked, err: err, failing: a.failing}
+	case a.report == nil && id == "" && isLatest:
+		return answer{asked: asked, askedAll: asked, report: r}
+	case err != nil, a.report == nil, asked.Before(a.askedAll), asked.Before(a.askedOne[id]):
+		return a
+	}
+	merged, askedOne := *a.report, map[string]time.Time{}
+	if isLatest {
+		merged, a.asked = *r, asked
+	}
+	merged.Copies = map[string]*volume.Copy{}
+	take := func(from *volume.Report, id string) {
+		if delete(merged.Copies, id); from.Copies[id] != nil {
+			merged.Copies[id] = from.Copies[id]
+		}
+	}
+	if id != "" {
+		maps.Copy(merged.Copies, a.report.Copies)
+		maps.Copy(askedOne, a.askedOne)
+		take(r, id)
+		askedOne[id] = asked
+	} else {
+		maps.Copy(merged.Copies, r.Copies)
+		for other, at := range a.askedOne {
+			if at.After(asked) {
+				take(a.report, other)
+				askedOne[other] = at
+			}
+		}
+		a.askedAll = asked
+	}
+	a.report, a.askedOne = &merged, askedOne
+	return a
 }
 
 func (c *Controller) target(n *decide.Node) link.Target {
 	return link.Target{Node: n.Name, Address: netip.AddrPortFrom(n.Address, c.AgentPort)}
 }
 
-// ask notes the answer of an agent, unless a later question has had one.
-func (c *Controller) ask(n *decide.Node) {
+// ask notes what an agent says of one volume, or with "" of all.
+func (c *Controller) ask(n *decide.Node, id string) {
 	ctx, cancel := context.WithTimeout(context.Background(), reportLimit)
 	defer cancel()
-	a := answer{asked: time.Now()}
-	a.report, a.err = c.agents.Report(ctx, c.target(n))
+	if n.Report == nil { // There is nothing to which one copy could be added.
+		id = ""
+	}
+	asked := time.Now()
+	report, err := c.agents.Report(ctx, c.target(n), id)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	before := c.heard[n.Name]
-	if before.asked.After(a.asked) {
-		return
+	if c.heard[n.Name] = before.with(asked, id, report, err); c.heard[n.Name].err != nil && before.err == nil {
+		c.log.Warn().Str("node", n.Name).Err(err).Msg("the agent does not answer")
 	}
-	if a.failing = before.failing; a.err != nil && before.err == nil {
-		a.failing = a.asked
-		c.log.Warn().Str("node", n.Name).Err(a.err).Msg("the agent does not answer")
-	}
-	c.heard[n.Name] = a
 }
 
 // world returns the last word of each node.
@@ -81,12 +127,13 @@ func (c *Controller) Reach() (agents int) {
 	return agents
 }
 
-// survey asks the agents anew. It does not wait for those that were silent the last time, which the rounds go on asking.
-func (c *Controller) survey() decide.World {
+// survey asks the agents anew about one volume, or with "" about all, which takes the longer the more there are. It does not
+// wait for the agents that were silent the last time, which the rounds go on asking.
+func (c *Controller) survey(id string) decide.World {
 	var all sync.WaitGroup
 	for _, n := range c.world() {
 		if n.Topology != "" && (n.Silence == "" || n.Refuses || n.Declines) {
-			all.Go(func() { c.ask(n) })
+			all.Go(func() { c.ask(n, id) })
 		}
 	}
 	all.Wait()
@@ -116,7 +163,7 @@ func (c *Controller) judge(ctx context.Context, n *decide.Node) {
 // examine is survey with new findings.
 func (c *Controller) examine(ctx context.Context) decide.World {
 	var all sync.WaitGroup
-	for _, n := range c.survey() {
+	for _, n := range c.survey("") {
 		if n.Report != nil {
 			all.Go(func() { c.judge(ctx, n) })
 		}

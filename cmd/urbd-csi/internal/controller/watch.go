@@ -70,8 +70,8 @@ func (r *watch) round(ctx context.Context) {
 			continue
 		}
 		r.tellCondition(term, v, w, claim, u)
-		if decide.Next(v, w, all, wishes, overdue).Action != decide.Nothing {
-			r.repair(term, v.ID, claim, overdue)
+		if step := decide.Next(v, w, all, wishes, overdue); step.Action != decide.Nothing {
+			r.repair(term, v.ID, claim, overdue, turnOf(v, step, wishes.Pods))
 		}
 	}
 	if term != nil {
@@ -94,7 +94,7 @@ func (r *watch) askAll(ctx context.Context, w decide.World) {
 	every(judgePeriod, "locate the witness", func() { r.locateWitness(ctx) })
 	for _, n := range w {
 		if n.Topology != "" {
-			every(askPeriod, "ask "+n.Name, func() { r.ask(n) })
+			every(askPeriod, "ask "+n.Name, func() { r.ask(n, "") })
 		}
 		if n.Report != nil {
 			every(judgePeriod, "judge "+n.Name, func() { r.judge(ctx, n) })
@@ -202,7 +202,7 @@ func (r *watch) tellCondition(ctx context.Context, v *volume.Volume, w decide.Wo
 func (c *Controller) mindUnowned(ctx context.Context, w decide.World, all []*volume.Volume, claims map[string]Claim) {
 	for _, id := range w.Unowned(all) {
 		if claim, isWanted := claims[id]; isWanted {
-			c.repair(ctx, id, claim, decide.Overdue{})
+			c.repair(ctx, id, claim, decide.Overdue{}, nil)
 		}
 	}
 	for _, n := range w {
@@ -214,14 +214,29 @@ func (c *Controller) mindUnowned(ctx context.Context, w decide.World, all []*vol
 	}
 }
 
-// repair takes the next step of a volume in the background. It decides again, on what the Secret and the nodes say now.
-func (c *Controller) repair(ctx context.Context, id string, claim Claim, overdue decide.Overdue) {
+// turnOf returns the keys that a step has to occupy. A node takes part in one rebuild at a time, unless a pod waits for it.
+func turnOf(v *volume.Volume, step decide.Step, pods []decide.Pod) (keys []string) {
+	if step.Action == decide.Apply && !slices.ContainsFunc(pods, func(p decide.Pod) bool { return p.IsStuck }) {
+		for _, m := range v.Members {
+			keys = append(keys, "rebuild on "+m.Node)
+		}
+	}
+	return keys
+}
+
+// repair takes the next step of a volume in the background. It decides again, on what the Secret and the nodes say now. While
+// the volume waits for its turn, nobody is asked anything: after the loss of a node, hundreds of volumes wait.
+func (c *Controller) repair(ctx context.Context, id string, claim Claim, overdue decide.Overdue, turn []string) {
 	c.start("repair "+id, func() {
 		unlock, _ := c.locks.Try(id)
 		if unlock == nil {
 			return
 		}
-		err := c.takeNextStep(ctx, id, claim, overdue)
+		var err error
+		if release := c.occupy(turn...); release != nil {
+			err = c.takeNextStep(ctx, id, claim, overdue, turn)
+			release()
+		}
 		if unlock(); err != nil && ctx.Err() == nil {
 			if !c.isNews(id) {
 				claim = Claim{} // Only the log has every try.
@@ -232,43 +247,41 @@ func (c *Controller) repair(ctx context.Context, id string, claim Claim, overdue
 	})
 }
 
-func (c *Controller) takeNextStep(ctx context.Context, id string, claim Claim, overdue decide.Overdue) error {
+func (c *Controller) takeNextStep(ctx context.Context, id string, claim Claim, overdue decide.Overdue, turn []string) error {
 	_, isWanted := c.cluster.Claims()[id]
 	v, w, err := c.load(ctx, id, isWanted)
 	if v == nil {
 		return err
 	}
 	step, err := c.chooseStep(ctx, v, w, overdue)
-	switch {
+	switch needed := turnOf(v, step, c.usage(nil).pods(v)); {
 	case err != nil:
 		return err
 	case step.Action == decide.Replace:
 		c.tell(ctx, id, claim, Event{true, "Rebuilding", step.Why})
 		return nil
-	case step.Action == decide.Apply && !slices.ContainsFunc(c.usage(nil).podsOf(v), func(p Pod) bool { return p.IsStuck }):
-		// A node takes part in one rebuild at a time, unless a pod waits for it.
-		var keys []string
-		for _, m := range v.Members {
-			keys = append(keys, "rebuild on "+m.Node)
-		}
-		release := c.occupy(keys...)
-		if release == nil {
-			return pause.For(ctx, 2*askPeriod)
-		}
-		defer release()
+	case needed != nil && !slices.Equal(needed, turn): // The next round asks for that turn.
+		return nil
 	}
 	return c.take(ctx, v, w, step)
 }
 
-// chooseStep decides, and stores other members at once, so that no other volume counts on the same space.
+// chooseStep decides. It chooses other members by Secrets that are up to date, and stores them at once, so that no other volume
+// counts on the same space.
 func (c *Controller) chooseStep(ctx context.Context, v *volume.Volume, w decide.World, overdue decide.Overdue) (decide.Step, error) {
+	next := func(all []*volume.Volume) decide.Step {
+		return decide.Next(v, w, all, c.usage(all).wishes(v, c.wishes()), overdue)
+	}
+	if step := next(c.cluster.Volumes()); step.Action != decide.Replace {
+		return step, nil
+	}
 	c.placing.Lock()
 	defer c.placing.Unlock()
 	all, err := c.cluster.ReadVolumes(ctx, "")
 	if err != nil {
 		return decide.Step{}, err
 	}
-	step := decide.Next(v, w, all, c.usage(all).wishes(v, c.wishes()), overdue)
+	step := next(all)
 	if step.Action == decide.Replace {
 		err = c.take(ctx, v, w, step)
 	}

@@ -90,10 +90,11 @@ func (c *Client) get(ctx context.Context, from Target, path string, into any) (r
 	return levelOf(r.Header), jsonform.Unmarshal(text, into)
 }
 
-// Report asks an agent what its node has. A record that is impossible counts as lost.
-func (c *Client) Report(ctx context.Context, from Target) (r *volume.Report, err error) {
+// Report asks an agent what its node has of one volume, or with "" of all. It may tell of more.
+// A record that is impossible counts as lost.
+func (c *Client) Report(ctx context.Context, from Target, only string) (r *volume.Report, err error) {
 	r = &volume.Report{}
-	if r.Level, err = c.get(ctx, from, "report", r); err != nil {
+	if r.Level, err = c.get(ctx, from, "report?volume="+url.QueryEscape(only), r); err != nil {
 		return nil, err
 	}
 	for id, has := range r.Copies {

@@ -13,7 +13,7 @@ import (
 
 type reporter struct{ Agent }
 
-func (reporter) Report() (*volume.Report, error) { return &volume.Report{Host: "alpha"}, nil }
+func (reporter) Report(string) (*volume.Report, error) { return &volume.Report{Host: "alpha"}, nil }
 
 // otherRelease carries requests to an agent, and replaces the level in them or in the answers.
 type otherRelease struct{ ofController, ofAgent string }
@@ -42,7 +42,7 @@ func TestBothEndsGoByTheLevel(t *testing.T) {
 		{"99", "own"}:  {refusal: "the controller runs urbd 0.99"},
 		{"own", "99"}:  {refusal: "its agent runs urbd 0.99"},
 	} {
-		r, err := (&Client{http.Client{Transport: other}}).Report(t.Context(), Target{Node: "alpha", Address: netip.MustParseAddrPort("127.0.0.1:1")})
+		r, err := (&Client{http.Client{Transport: other}}).Report(t.Context(), Target{Node: "alpha", Address: netip.MustParseAddrPort("127.0.0.1:1")}, "")
 		if err != nil && (want.refusal == "" || !strings.Contains(err.Error(), want.refusal)) || err == nil && r.Level != want.level {
 			t.Errorf("%+v: %+v, %v", other, r, err)
 		}

@@ -37,7 +37,8 @@ const (
 
 // An Agent answers the controller.
 type Agent interface {
-	Report() (*volume.Report, error)
+	// Report has the copy of one volume, or with "" those of all.
+	Report(id string) (*volume.Report, error)
 	Findings(ctx context.Context) (*volume.Findings, error)
 	Do(ctx context.Context, verb Verb, v *volume.Volume) error
 	Task(ctx context.Context, t *task.Task) (task.Outcome, error)
@@ -82,7 +83,7 @@ func handler(node string, a Agent) http.Handler {
 			}
 		})
 	}
-	route("GET /v1/report", func(http.ResponseWriter, *http.Request) (any, error) { return a.Report() })
+	route("GET /v1/report", func(_ http.ResponseWriter, r *http.Request) (any, error) { return a.Report(r.FormValue("volume")) })
 	route("GET /v1/findings", func(_ http.ResponseWriter, r *http.Request) (any, error) { return a.Findings(r.Context()) })
 	route("GET /v1/health/{id}", func(_ http.ResponseWriter, r *http.Request) (any, error) {
 		return a.Health(r.Context(), r.PathValue("id")), nil
