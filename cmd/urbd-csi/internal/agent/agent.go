@@ -63,6 +63,7 @@ type Agent struct {
 
 	mu       sync.Mutex
 	groups   map[string]int64 // Their free bytes. The map is replaced, and never changed.
+	sectors  map[string]int   // The same for their sector sizes.
 	sessions map[string]int   // For each volume, how many runs of init or apply are at work.
 }
 

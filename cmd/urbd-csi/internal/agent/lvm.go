@@ -79,7 +79,8 @@ func (a *Agent) measureGroups(ctx context.Context) {
 	a.measuring.Lock()
 	defer a.measuring.Unlock()
 	all, err := sizesOf(ctx, "vgs", "vg_name,vg_free")
-	if err != nil {
+	sectors, unknown := groupSectors(ctx)
+	if err = errors.Join(err, unknown); err != nil {
 		a.log.Warn().Err(err).Msg("the volume groups cannot be listed")
 	}
 	free := map[string]int64{}
@@ -90,5 +91,19 @@ func (a *Agent) measureGroups(ctx context.Context) {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.groups = free
+	a.groups, a.sectors = free, sectors
+}
+
+// groupSectors returns for each volume group the largest sectors among its disks. It opens none, because a disk may hang.
+func groupSectors(ctx context.Context) (map[string]int, error) {
+	disks, err := listLVM(ctx, "pvs", "vg_name,pv_major,pv_minor")
+	sectors := map[string]int{}
+	for _, row := range disks {
+		for _, queue := range []string{"queue", "../queue"} { // A partition has that of its disk.
+			text, _ := os.ReadFile(fmt.Sprintf("/sys/dev/block/%s:%s/%s/logical_block_size", row[1], row[2], queue))
+			size, _ := strconv.Atoi(strings.TrimSpace(string(text)))
+			sectors[row[0]] = max(sectors[row[0]], size)
+		}
+	}
+	return sectors, err
 }

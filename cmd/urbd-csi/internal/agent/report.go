@@ -109,7 +109,7 @@ func (a *Agent) Report(only string) (*volume.Report, error) {
 		}
 	}
 	a.mu.Lock()
-	r.Groups = a.groups
+	r.Groups, r.GroupSectors = a.groups, a.sectors
 	a.mu.Unlock()
 	if a.NBDHelper == "" {
 		r.Unfit = unfitness(len(ids) + 1)

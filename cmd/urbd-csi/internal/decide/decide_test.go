@@ -239,6 +239,11 @@ func TestNext(t *testing.T) {
 			s.kill("b")
 			s.w["d"].Report.Groups = map[string]int64{"vg": 2 * gib}
 		}, "replace ready A c D"},
+		{"one whose group has larger sectors", "d", time.Hour, func(s *scene) {
+			s.v.Group = "vg"
+			s.kill("b")
+			s.w["d"].Report.Groups, s.w["d"].Report.GroupSectors = map[string]int64{"vg": 2 * gib}, map[string]int{"vg": 4096}
+		}, "nothing"},
 		{"one whose group is full", "d", time.Hour, func(s *scene) { s.v.Group = "vg"; s.kill("b"); s.w["d"].Report.Groups = map[string]int64{"vg": gib} }, "nothing"},
 
 		{"a Secret with old members", "d", time.Hour, func(s *scene) { old := s.v; s.settle("A D c"); s.v = old }, "store ready A D c"},

@@ -171,7 +171,7 @@ func (p *placement) objection(n *Node, withDisk bool) string {
 // objectionToDisk says why a node that answers cannot get a disk, or returns "".
 func (p *placement) objectionToDisk(n *Node) string {
 	hasSector := p.v.Phase == volume.Ready || p.v.Sector > 0
-	if hasSector && p.v.Group == "" && n.Report.Sector > p.w.SectorOf(p.v) {
+	if hasSector && n.Report.SectorOf(p.v.Group) > p.w.SectorOf(p.v) {
 		return "Its pool has larger sectors than the volume."
 	}
 	return Lack(n, p.all, p.v.Group, volume.DiskSize(p.v.Size))
@@ -183,8 +183,8 @@ func (w World) SectorOf(v *volume.Volume) int {
 	for _, m := range v.Members {
 		if c := w.Copy(m.Node, v.ID); c != nil {
 			sector = max(sector, c.Sector)
-			if c.IsGood && v.Group == "" {
-				sector = max(sector, w[m.Node].Report.Sector)
+			if c.IsGood {
+				sector = max(sector, w[m.Node].Report.SectorOf(v.Group))
 			}
 		}
 	}
@@ -198,7 +198,7 @@ func NewSector(v *volume.Volume, w World) int {
 		return v.Sector
 	}
 	isLarge := func(m volume.Member) bool {
-		return m.Disk && v.Group == "" && w.Answers(m.Node) && w[m.Node].Report.Sector > volume.SmallSector
+		return m.Disk && w.Answers(m.Node) && w[m.Node].Report.SectorOf(v.Group) > volume.SmallSector
 	}
 	if v.FS != "" || slices.ContainsFunc(v.Members, isLarge) {
 		return volume.LargeSector

@@ -20,6 +20,16 @@ type Report struct {
 	Groups map[string]int64 `json:"groups,omitempty"` // The same for each volume group that the node has and may use.
 	Sector int              `json:"sector,omitempty"` // That of a file in the pool, in bytes. It is 0 if it is not known.
 	Copies map[string]*Copy `json:"copies"`           // By the volumes' ids.
+
+	GroupSectors map[string]int `json:"groupSectors,omitempty"` // The largest sectors among the disks of each volume group.
+}
+
+// SectorOf returns the sector size of a volume group, or with "" that of the pool. It returns 0 if that is not known.
+func (r *Report) SectorOf(group string) int {
+	if group == "" {
+		return r.Sector
+	}
+	return r.GroupSectors[group]
 }
 
 // Daemon is the state of a node's urbd.
