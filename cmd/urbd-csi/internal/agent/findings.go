@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+	"google.golang.org/grpc/status"
 
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
 	"github.com/urbd/urbd/control/genl"
@@ -93,7 +94,7 @@ func (a *Agent) judge(ctx context.Context, ids ...string) (*volume.Findings, err
 
 func (a *Agent) ownFindings(id string) (found []volume.Finding) {
 	if last, has := a.refusals.Load(id); has && time.Since(last.(refusal).at) < refusalLasts {
-		found = append(found, volume.Finding{Kind: volume.NotMounted, Level: health.Critical, Reason: "Its pod does not get it: " + program.OneLine(last.(refusal).err.Error()) + "."})
+		found = append(found, volume.Finding{Kind: volume.NotMounted, Level: health.Critical, Reason: "Its pod does not get it: " + program.OneLine(status.Convert(last.(refusal).err).Message()) + "."})
 	}
 	var pool unix.Statfs_t
 	if unix.Statfs(volume.Pool, &pool) == nil && holesOf(id) > int64(pool.Bfree)*int64(pool.Frsize) {
