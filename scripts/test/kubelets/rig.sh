@@ -8,6 +8,7 @@
 # Sourcing starts the script once more in pid, mount and network namespaces of its own, for $LIMIT
 # seconds (600) at most. Processes, links and mounts go with the script. Node a is 10.9.0.1, and
 # its pods are in 10.10.1.0/24; "ADDRESS=10.9.0.N boot a" gives it another address. With KEEP=1 the folder $RIG with the logs stays.
+# "TAINT=KEY boot a" has a new node register with that taint, and KUBELET_DIR is the kubelets' --root-dir.
 
 if [ -z "${RIG:-}" ]; then
 	RIG=$(mktemp -d) || exit 2
@@ -67,7 +68,7 @@ control_plane() {
 		-addext subjectAltName=IP:10.9.0.254,IP:10.96.0.1 2>/dev/null
 	openssl genrsa -out "$RIG/accounts.key" 2048 2>/dev/null
 	echo "$(openssl rand -hex 16),admin,admin,system:masters" >"$RIG/tokens.csv"
-	for n in a b c d e; do echo "$(openssl rand -hex 16),system:node:$n,$n,system:nodes"; done >>"$RIG/tokens.csv"
+	for n in {a..h}; do echo "$(openssl rand -hex 16),system:node:$n,$n,system:nodes"; done >>"$RIG/tokens.csv"
 	kubeconfig admin
 	mkdir "$RIG/etcd" && mount -t tmpfs -o mode=700 etcd "$RIG/etcd"
 	etcd --data-dir "$RIG/etcd" >"$RIG/etcd.log" 2>&1 &
@@ -122,7 +123,7 @@ node_init() {
 	hostname "$n"
 	umount -R /sys && mount -t sysfs sys /sys && mount -t cgroup2 cgroup2 /sys/fs/cgroup
 	for d in /run /var/log /dev; do mount -t tmpfs -o mode=755 node $d; done
-	mount --bind "$RIG/$n/lib" /var/lib
+	mount --rbind "$RIG/$n/lib" /var/lib
 	# The node has a /dev of its own, without the machine's disks and without its kernel log.
 	for d in null:1:3 zero:1:5 full:1:7 random:1:8 urandom:1:9 tty:5:0 kmsg:1:3 fuse:10:229 loop-control:10:237; do
 		IFS=: read -r d major minor <<<"$d" && mknod -m 666 "/dev/$d" c "$major" "$minor"
@@ -204,6 +205,7 @@ boot_one() {
 		resolvConf: ""
 		makeIPTablesUtilChains: false
 		volumePluginDir: /var/lib/kubelet/flex
+		registerWithTaints: [${TAINT:+"{key: $TAINT, effect: NoSchedule}"}]
 		imageGCHighThresholdPercent: 100
 		evictionHard: {nodefs.available: 0%}
 	END
@@ -211,7 +213,7 @@ boot_one() {
 	on "$n" sh -c "containerd -c '$d/containerd.toml' >>'$d/containerd.log' 2>&1 &"
 	await quiet on "$n" ctr version || fail "containerd on $n: $(tail -1 "$d/containerd.log")"
 	[ -e "$d/kubelet.log" ] || for f in "$RIG"/images/*.tar; do import "$n" "$f"; done
-	on "$n" sh -c "kubelet --config='$d/kubelet.yaml' --kubeconfig='$RIG/system:node:$n.conf' --node-ip=$address >>'$d/kubelet.log' 2>&1 &"
+	on "$n" sh -c "kubelet --config='$d/kubelet.yaml' --kubeconfig='$RIG/system:node:$n.conf' --node-ip=$address --root-dir=${KUBELET_DIR:-/var/lib/kubelet} >>'$d/kubelet.log' 2>&1 &"
 }
 ready() {
 	await quiet kubectl get node "$@" && quiet kubectl wait --timeout=120s --for=condition=Ready node "$@" &&

@@ -8,6 +8,11 @@ top=$(realpath "$(dirname "${BASH_SOURCE[0]}")/../../..")
 
 # cluster NODE...: starts Kubernetes with the image of "make image", and with a copy of the chart that does without ublk.
 cluster() {
+	cluster_without_nodes
+	boot "$@"
+	ready "$@"
+}
+cluster_without_nodes() {
 	control_plane
 	tar -C "$top/out/image" -cf "$RIG/images/urbd.tar" . || fail "there is no image: run 'make image'"
 	mkdir -p "$RIG"/{scripts/dist,tools} && cp -r "$top/scripts/dist/chart" "$RIG/scripts/dist/"
@@ -23,8 +28,6 @@ cluster() {
 	sed -i -e 's|^\( *\)- agent$|&\n\1- --nbd-helper=/tools/nbd|' -e 's|^\( *\)- {name: tls, mountPath.*|&\n\1- {name: tools, mountPath: /tools}|' \
 		-e "s|^\( *\)- name: tls\$|\1- {name: tools, hostPath: {path: $RIG/tools}}\n&|" "$chart/templates/csi-agent.yaml"
 	sed -i 's/^\( *reservePercent:\).*/\1 0/' "$chart/values.yaml" # The nodes share this machine's disk.
-	boot "$@"
-	ready "$@"
 }
 
 # manual HEADING [ARGUMENT OF SED]...: runs the commands below a heading of the manual's page.
@@ -118,11 +121,13 @@ writes() {
 	PATIENCE=300 PAUSE=0.1 await has_written "$1" "$(newest "$1" | cut -d' ' -f1)" "${2:-none}" || fail "$1 does not write: $(story)"
 }
 
-# judge POD: the volume has each answered record. Two writers would have given one number twice, each with its own node.
+# judge POD [COMMAND...]: the volume has each answered record. Two writers would have given one number twice, each with its own node.
+# The command prints the stored records in the pod.
 judge() {
 	local answered=$RIG/$1.answered stored=$RIG/$1.stored
+	[ $# -gt 1 ] || set -- "$1" cat /data/log
 	cp "$RIG/answered/$1" "$answered"
-	await kubectl exec "$1" -- cat /data/log >"$stored" 2>/dev/null || fail "the records of $1 cannot be read: $(story)"
+	await kubectl exec "$1" -- "${@:2}" >"$stored" 2>/dev/null || fail "the records of $1 cannot be read: $(story)"
 	! cut -d' ' -f1 "$answered" | sort | uniq -d | grep . || fail "$1 had these numbers answered twice"
 	! grep -avxFf "$stored" "$answered" || fail "$1 has lost these records"
 }

@@ -219,6 +219,11 @@ var jobs = []job{
 		commands:  []string{kubeletDeps, imageOfChart, "env KUBE_BIN=$KUBE_BIN scripts/test/kubelets/claims", "env KUBE_BIN=$KUBE_BIN scripts/test/kubelets/pair"},
 	},
 	{
+		name: "claims-field", about: "PostgreSQL beside a tainted control plane, while pools fill, all nodes are replaced, and two are lost",
+		variables: []variable{{"KUBE_BIN", ""}},
+		commands:  []string{kubeletDeps, imageOfChart, "env KUBE_BIN=$KUBE_BIN scripts/test/kubelets/field"},
+	},
+	{
 		name: "claims-ublk", about: "pods on ublk devices and LVM in a guest, through an upgrade, a growth and a shutdown",
 		variables: []variable{{"KUBE_BIN", ""}},
 		commands: []string{kubeletDeps, imageOfChart, "go build -o out/guest-program ./scripts/test/guest", "env URBD_GUEST_KERNEL=backports out/guest-program -- true",
@@ -230,7 +235,7 @@ var jobs = []job{
 		commands:  []string{kubeletDeps, imageOfChart, "env KUBE_BIN=$KUBE_BIN scripts/test/kubelets/external"},
 	},
 	{
-		name: "claims-storm", about: "pods write while nodes, the CSI driver and the API server fail",
+		name: "claims-storm", about: "pods write while nodes, the CSI driver and the API server fail, pools fill, and nodes are replaced or lost",
 		variables: []variable{{"KUBE_BIN", ""}, {"SECONDS", "1200"}, {"SEED", "1"}},
 		commands:  []string{kubeletDeps, imageOfChart, "env KUBE_BIN=$KUBE_BIN scripts/test/kubelets/storm $SECONDS $SEED"},
 	},
