@@ -210,6 +210,58 @@ func TestLongBackupsAndANewCluster(t *testing.T) {
 	s.expectEmptyStore()
 }
 
+func TestLongRecoverCostsNothing(t *testing.T) {
+	needLong(t)
+	s := newSite(t, time.Hour)
+	objectsOf := func(what string) (string, error) {
+		var out strings.Builder
+		err := s.running.Recover(t.Context(), what, &out, t.Output())
+		return out.String(), err
+	}
+	backedUp := func(name string) *claim {
+		c := s.newClaim(name, "", 4*mib).every("1h", "")
+		must(s.CreateVolume(t.Context(), c.request))
+		c.bindTo("shop", "data")
+		c.awaitBackup(time.Time{})
+		return c
+	}
+	old := backedUp("old")
+	old.delete()
+
+	t.Log("A namespace that exists is not applied again, which would remove its labels.")
+	for _, namespaces := range []map[string]time.Time{{}, {"shop": time.Now()}} {
+		s.api.edit(func() { s.api.namespaces = namespaces })
+		if text, err := objectsOf("all"); err != nil || strings.Contains(text, "kind: Namespace") != (len(namespaces) == 0) {
+			t.Errorf("with the namespaces %v the objects are (%v):\n%s", namespaces, err, text)
+		}
+	}
+
+	t.Log("An empty claim that a workload has got in the new cluster does not pass for the backup.")
+	s.api.edit(func() { s.api.namespaces = map[string]time.Time{"": time.Now()} })
+	empty := backedUp("empty")
+	if text, err := objectsOf("all"); text != "" || err == nil || !strings.Contains(err.Error(), old.id+"@") || !strings.Contains(err.Error(), empty.id+"@") {
+		t.Errorf("the objects are (%v):\n%s", err, text)
+	}
+
+	t.Log("The objects of a snapshot go with their VolumeSnapshot, and leave the snapshot alone.")
+	c := s.newClaim("plain", "", 4*mib).create()
+	id := c.snapshot("only")
+	text, err := objectsOf(id)
+	if err != nil || !strings.Contains(text, "deletionPolicy: Delete") || strings.Contains(text, id) {
+		t.Errorf("the objects are (%v):\n%s", err, text)
+	}
+	state, _, _ := strings.Cut(text[strings.Index(text, c.id+"@"):], "\n")
+	s.deleteSnapshot(state)
+	must(objectsOf(state))
+
+	t.Log("No state is offered that would go with the claim whose place it is to take.")
+	s.deleteSnapshot(id)
+	s.awaitSnapshots(c.id, 0)
+	if text, err := objectsOf("default"); text != "" || err == nil || !strings.Contains(err.Error(), "goes with") {
+		t.Errorf("the objects are (%v):\n%s", err, text)
+	}
+}
+
 var (
 	claimMiB   = flag.Int("claim-mib", 1024, "the size of the claim of BenchmarkSnapshots, which needs four times that room; the goals are for 10240")
 	dataMiB    = flag.Int("data-mib", 512, "how much of that claim has data")

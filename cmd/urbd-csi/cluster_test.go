@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/controller"
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/decide"
@@ -26,6 +27,8 @@ type memoryCluster struct {
 	archives map[string]volume.Archive
 	keys     map[string][]byte // Those of the location's Secret.
 	messages []string          // Those of the events.
+
+	namespaces map[string]time.Time // When they were made. That of the driver is "".
 
 	refusesReady bool // No volume can become ready.
 

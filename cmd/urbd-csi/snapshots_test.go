@@ -96,12 +96,7 @@ func TestLongSnapshotsOfEachKind(t *testing.T) {
 		ids, sums = append(ids, c.snapshot(fmt.Sprint(i))), append(sums, alpha.Shell("(cat "+c.file()+"; head -c 4M /dev/zero) | sha256sum"))
 	}
 	s.deleteSnapshot(ids[0])
-	s.await("the deletion", func() error {
-		if a := must(s.api.ReadArchive(t.Context(), c.id)); len(a.Snapshots) != 2 {
-			return fmt.Errorf("the archive is %+v", a)
-		}
-		return nil
-	})
+	s.awaitSnapshots(c.id, 2)
 	if states := strings.Join(s.backups(), ""); strings.Count(states, c.id+"@") != 2 {
 		t.Errorf("the location should have two states of %s, and has:\n%s", c.id, states)
 	}

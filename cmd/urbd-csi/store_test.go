@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
 
@@ -73,6 +74,11 @@ func (c *memoryCluster) ReadSecret(_ context.Context, name string) (keys map[str
 	}
 	c.edit(func() { keys = maps.Clone(c.keys) })
 	return keys, nil
+}
+
+func (c *memoryCluster) NamespaceSince(_ context.Context, name string) (made time.Time, _ error) {
+	c.edit(func() { made = c.namespaces[name] })
+	return made, nil
 }
 
 // makeStore gives the agents a restic that first runs the script of troubleStore.
@@ -177,6 +183,16 @@ func (s *site) deleteSnapshot(id string) {
 	s.t.Helper()
 	_, err := s.DeleteSnapshot(s.t.Context(), &csi.DeleteSnapshotRequest{SnapshotId: id})
 	check(s.t, err)
+}
+
+func (s *site) awaitSnapshots(id string, count int) {
+	s.t.Helper()
+	s.await("the snapshots in the archive", func() error {
+		if a := must(s.api.ReadArchive(s.t.Context(), id)); len(a.Snapshots) != count {
+			return fmt.Errorf("the archive is %+v", a)
+		}
+		return nil
+	})
 }
 
 // from gives the claim a snapshot or a volume as its source.

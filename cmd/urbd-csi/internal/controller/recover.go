@@ -84,7 +84,7 @@ func (c *Controller) Recover(ctx context.Context, what string, out, notes io.Wri
 	if h, isHandle := volume.ParseHandle(what); isHandle {
 		var s *task.State
 		if s, err = c.look(ctx, h); s != nil {
-			all = []finding{{h, s}}
+			all = []finding{{volume.Handle{Volume: h.Volume, Name: s.Name}, s}}
 		}
 	} else {
 		all, err = c.newestStates(ctx)
@@ -105,14 +105,56 @@ func (c *Controller) Recover(ctx context.Context, what string, out, notes io.Wri
 		case i > 0 && all[i-1].claim() == f.claim():
 			fmt.Fprintf(notes, "%s has also had an older volume. To take that one, run 'urbd-csi recover %s'.\n", program.OneLine(f.claim()), f.Handle)
 			continue
-		case d.Namespace != namespace:
+		}
+		if doubt := cmp.Or(c.checkLasts(ctx, f), c.checkSuccessor(ctx, f, all[i+1:])); doubt != nil {
+			err = errors.Join(err, fmt.Errorf("%s is left out: %w", program.OneLine(f.claim()), doubt))
+			continue
+		}
+		if d.Namespace != namespace {
 			namespace = d.Namespace
-			err = errors.Join(err, printObjects(out, object{"apiVersion": "v1", "kind": "Namespace", "metadata": object{"name": namespace}}))
+			err = errors.Join(err, c.printNamespace(ctx, out, namespace))
 		}
 		fmt.Fprintf(notes, "%s gets its state of %s.\n", program.OneLine(f.claim()), prose.DateWithZone(f.state.Time.Unix()))
 		err = errors.Join(err, printObjects(out, objectsOf(f)...))
 	}
 	return err
+}
+
+// checkLasts refuses a state that this cluster keeps only so that the next snapshot stores less. Whoever deleted the claim to
+// go back to that state would lose both.
+func (c *Controller) checkLasts(ctx context.Context, f finding) error {
+	a, err := c.cluster.ReadArchive(ctx, f.Volume)
+	if err != nil {
+		return err
+	}
+	isWanted := func(name string) bool { s := a.Snapshot(name); return s == nil || !s.IsDeleted }
+	if a.IsDisposable && !slices.ContainsFunc(f.state.Snapshots, isWanted) {
+		return fmt.Errorf("the snapshot of %s has been deleted, so that state goes with its claim. Take a snapshot that still exists", f.Handle)
+	}
+	return nil
+}
+
+// checkSuccessor refuses to choose between a volume of this cluster and an older one from before this cluster. The newer one
+// may be the empty claim of a workload that was deployed too early.
+func (c *Controller) checkSuccessor(ctx context.Context, f finding, older []finding) error {
+	installed, err := c.cluster.NamespaceSince(ctx, "")
+	if err != nil || f.state.Time.Before(installed) {
+		return err
+	}
+	for _, o := range older {
+		if o.claim() == f.claim() && o.state.Time.Before(installed) {
+			return fmt.Errorf("it has %s from before this cluster, and the later %s, which may have begun empty. Run 'urbd-csi recover' with one of these", o.Handle, f.Handle)
+		}
+	}
+	return nil
+}
+
+// printNamespace leaves out one that exists, because "kubectl apply" would remove the labels that an earlier one has set.
+func (c *Controller) printNamespace(ctx context.Context, out io.Writer, name string) error {
+	if made, err := c.cluster.NamespaceSince(ctx, name); err != nil || !made.IsZero() {
+		return err
+	}
+	return printObjects(out, object{"apiVersion": "v1", "kind": "Namespace", "metadata": object{"name": name}})
 }
 
 type object = map[string]any
@@ -130,7 +172,8 @@ func printObjects(out io.Writer, all ...object) error {
 	return nil
 }
 
-// objectsOf returns a snapshot that stands for a state, and the claim. The deletion of that snapshot leaves the state alone.
+// objectsOf returns a snapshot that stands for a state, and the claim. The deletion of that snapshot takes its content
+// along, which could never be bound again. It leaves the state alone, because the handle has the state's own name.
 func objectsOf(f finding) []object {
 	const group = "snapshot.storage.k8s.io"
 	d, sum := f.state.Description, sha256.Sum256([]byte(f.Handle.String()))
@@ -146,7 +189,7 @@ func objectsOf(f finding) []object {
 		claim["storageClassName"] = d.Class
 	}
 	return []object{
-		{"apiVersion": group + "/v1", "kind": "VolumeSnapshotContent", "metadata": object{"name": name}, "spec": object{"driver": volume.Driver, "deletionPolicy": "Retain",
+		{"apiVersion": group + "/v1", "kind": "VolumeSnapshotContent", "metadata": object{"name": name}, "spec": object{"driver": volume.Driver, "deletionPolicy": "Delete",
 			"source": object{"snapshotHandle": f.Handle.String()}, "sourceVolumeMode": mode, "volumeSnapshotRef": snapshot}},
 		{"apiVersion": group + "/v1", "kind": "VolumeSnapshot", "metadata": snapshot, "spec": object{"source": object{"volumeSnapshotContentName": name}}},
 		{"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": object{"name": d.Claim, "namespace": d.Namespace}, "spec": claim},

@@ -131,6 +131,13 @@ func TestChartsRights(t *testing.T) {
 		t.Error("the certificates have changed")
 	}
 
+	t.Log("The controller can tell which namespaces exist.")
+	for name, exists := range map[string]bool{"": true, "default": true, "shop": false} {
+		if made, err := c.NamespaceSince(ctx, name); err != nil || made.IsZero() == exists {
+			t.Errorf("the namespace %q is of %v (%v)", name, made, err)
+		}
+	}
+
 	t.Log("The controller makes no other pod than a guard.")
 	p.awaitScript(`! kubectl -n storage --as ` + account + ` run x --image=x --dry-run=server --privileged -l urbd.github.io/guard=spare 2>$dir/said; grep -q "only its guards" $dir/said`)
 

@@ -1,8 +1,10 @@
 package kube
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"time"
 
 	core "k8s.io/api/core/v1"
 	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -65,4 +67,11 @@ func (c *Cluster) ReadSecret(ctx context.Context, name string) (map[string][]byt
 	s := &core.Secret{}
 	err := c.core.Get().Namespace(c.namespace).Resource("secrets").Name(name).Do(ctx).Into(s)
 	return s.Data, err
+}
+
+// NamespaceSince returns when a namespace was made, or zero if there is none. "" stands for that of the driver.
+func (c *Cluster) NamespaceSince(ctx context.Context, name string) (time.Time, error) {
+	n := &core.Namespace{}
+	err := c.core.Get().Resource("namespaces").Name(cmp.Or(name, c.namespace)).Do(ctx).Into(n)
+	return n.CreationTimestamp.Time, unlessGone(err)
 }
