@@ -262,6 +262,48 @@ func TestLongRecoverCostsNothing(t *testing.T) {
 	}
 }
 
+func TestLongUnfinishedBackups(t *testing.T) {
+	needLong(t)
+	s := newSite(t, time.Hour)
+	unbound := func(name string) *claim {
+		c := s.newClaim(name, "", 4*mib).every("1h", "")
+		must(s.CreateVolume(t.Context(), c.request))
+		return c
+	}
+
+	t.Log("A first backup that has not ended leaves nothing, and the health tells while that waits for the store.")
+	c := unbound("brief")
+	await, _ := s.holdStore(`backup*urbd-state=*`)
+	c.bind()
+	await()
+	s.troubleStore(storeIsAway)
+	c.delete()
+	s.awaitHealth(health.Warning, "repository of "+c.id, "the store refuses")
+	s.troubleStore("")
+	s.awaitNothingLeft()
+	s.expectEmptyStore()
+
+	t.Log("One that was stored, and has not reached the register, is listed.")
+	s.troubleStore(`case "$RESTIC_REPOSITORY" in */register) : >$dir/waiting; exit 1; esac`)
+	check(t, os.Remove(s.dir+"/waiting"))
+	c = unbound("stored")
+	c.bind()
+	await()
+	c.delete()
+	s.troubleStore("")
+	s.awaitNothingLeft()
+	if lines := s.backups(); len(lines) != 1 || !strings.Contains(lines[0], c.id+"@") {
+		t.Errorf("the location has %q", lines)
+	}
+
+	t.Log("A snapshot does not take the place of a backup, which also sets the rule and reads the repository back.")
+	c = unbound("busy")
+	c.snapshot("early")
+	if a := must(s.api.ReadArchive(t.Context(), c.id)); !a.Newest.IsZero() {
+		t.Errorf("the archive is %+v", a)
+	}
+}
+
 var (
 	claimMiB   = flag.Int("claim-mib", 1024, "the size of the claim of BenchmarkSnapshots, which needs four times that room; the goals are for 10240")
 	dataMiB    = flag.Int("data-mib", 512, "how much of that claim has data")

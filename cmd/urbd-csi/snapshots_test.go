@@ -122,14 +122,18 @@ func TestLongCallsOfVelerosDataMover(t *testing.T) {
 			t.Fatalf("the second content sees %v", listed)
 		}
 		exposed := s.newClaim(night, "ext4", listed[0].Snapshot.SizeBytes).from(id)
-		exposed.request.Parameters = map[string]string{"csi.storage.k8s.io/pvc/namespace": "velero", "csi.storage.k8s.io/pvc/name": night}
+		exposed.request.Parameters = map[string]string{"csi.storage.k8s.io/pvc/namespace": "velero", "csi.storage.k8s.io/pvc/name": night, "backupEvery": "1h"}
 		exposed.use.AccessMode.Mode = csi.VolumeCapability_AccessMode_SINGLE_NODE_MULTI_WRITER // That is ReadWriteOnce.
 		if r := must(s.CreateVolume(t.Context(), exposed.request)); r.Volume.ContentSource.GetSnapshot().GetSnapshotId() != id {
 			t.Fatalf("the provisioner would delete %v", r.Volume)
 		}
+		exposed.bindTo("velero", night)
 		exposed.startPod(beta)
 		exposed.expect(beta, night)
 		exposed.endPod(beta)
+		if a := must(s.api.ReadArchive(t.Context(), exposed.id)); a.Version != "" {
+			t.Fatalf("a claim that only reads its snapshot has got a backup, which would outlast it: %+v", a)
+		}
 		exposed.delete()
 		s.deleteSnapshot(id)
 	}

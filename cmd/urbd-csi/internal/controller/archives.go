@@ -95,7 +95,7 @@ func (c *Controller) mindArchives(term context.Context, w decide.World, all []*v
 	}
 	for _, a := range slices.SortedFunc(maps.Values(u.archives()), func(a, b *volume.Archive) int { return a.Newest.Compare(b.Newest) }) {
 		v := volumes[a.Volume]
-		switch due := decide.ChoresOf(a, v, u.claims[a.Volume].Name != "", time.Now()); {
+		switch due := u.chores(a, v); {
 		case c.isResting(a.Volume):
 		case slices.ContainsFunc(a.Snapshots, volume.Snapshot.IsPending):
 			c.work(term, a.Volume, c.takeSnapshots)
@@ -224,7 +224,7 @@ func (c *Controller) takeSnapshot(ctx context.Context, h volume.Handle) error {
 	if err := cmp.Or(noteCut(o), c.changeRegister(ctx, task.Enter, h.Volume, s.Node)); err != nil {
 		return err
 	}
-	return c.editSnapshot(ctx, h, func(a *volume.Archive, s *volume.Snapshot) { s.IsReady, a.Newest = true, s.Cut })
+	return c.editSnapshot(ctx, h, func(_ *volume.Archive, s *volume.Snapshot) { s.IsReady = true })
 }
 
 // prepareSnapshot is prepareStore, and flushes the volume.
@@ -278,7 +278,7 @@ func (c *Controller) doChores(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
-	due := decide.ChoresOf(a, v, c.cluster.Claims()[id].Name != "", time.Now())
+	due := c.usage(nil).chores(a, v)
 	if due.Close {
 		return c.closeArchive(ctx, a, due.Release)
 	}
@@ -330,8 +330,17 @@ func (c *Controller) releaseSnapshots(ctx context.Context, a *volume.Archive, na
 // closeArchive ends the archive of a volume that is gone. Repeated backups stay in the location, and so do the snapshots that
 // the archive does not know.
 func (c *Controller) closeArchive(ctx context.Context, a *volume.Archive, names []string) (err error) {
-	isEmpty := false
-	if a.IsDisposable {
+	isEmpty, isDisposable := false, a.IsDisposable
+	if !isDisposable && a.Sender != "" && a.Newest.IsZero() { // The first backup has not ended, so the register may lack the repository.
+		found, err := c.look(ctx, volume.Handle{Volume: a.Volume}, a.Sender)
+		if found != nil {
+			err = c.changeRegister(ctx, task.Enter, a.Volume, a.Sender)
+		}
+		if isDisposable = found == nil; err != nil {
+			return err
+		}
+	}
+	if isDisposable {
 		if isEmpty, err = c.empty(ctx, a.Volume, names, a.Sender); err != nil {
 			return err
 		}

@@ -57,8 +57,13 @@ func (c *Controller) PrintHealth(ctx context.Context, out io.Writer) (worst heal
 		say(health.Warning, id+" on "+prose.List(w.Holders(id), "and"), text)
 	}
 	for _, a := range c.cluster.Archives() {
-		if a.Trouble != "" && slices.ContainsFunc(a.Snapshots, func(s volume.Snapshot) bool { return s.IsDeleted || s.IsPending() }) {
+		isGone := !slices.ContainsFunc(all, func(v *volume.Volume) bool { return v.ID == a.Volume })
+		switch {
+		case a.Trouble == "":
+		case slices.ContainsFunc(a.Snapshots, func(s volume.Snapshot) bool { return s.IsDeleted || s.IsPending() }):
 			say(health.Warning, "snapshots of "+a.Volume, "Some wait to be stored or deleted. The last try has failed: "+a.Trouble+".")
+		case isGone && u.chores(a, nil).Close:
+			say(health.Warning, "repository of "+a.Volume, "Its volume is gone, and it may still have data. The last try to clean it has failed: "+a.Trouble+". To give that up, delete the Secret archive-"+a.Volume+".")
 		}
 	}
 	if len(all) == 0 && worst == health.OK {

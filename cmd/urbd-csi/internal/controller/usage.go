@@ -69,6 +69,17 @@ func (u *usage) archive(id string) *volume.Archive {
 	return cmp.Or(u.archives()[id], &volume.Archive{Volume: id})
 }
 
+// chores takes nil for a volume that has no Secret.
+func (u *usage) chores(a *volume.Archive, v *volume.Volume) decide.Chores {
+	var origin *volume.Snapshot
+	if v != nil {
+		if h, isState := volume.ParseHandle(v.Source); isState {
+			origin = u.archive(h.Volume).Snapshot(h.Name)
+		}
+	}
+	return decide.ChoresOf(a, v, origin, u.claims[a.Volume].Name != "", time.Now())
+}
+
 func (u *usage) lateBackup(v *volume.Volume) string {
 	return decide.LateBackup(u.archive(v.ID), v, u.claims[v.ID].Name != "", time.Now())
 }

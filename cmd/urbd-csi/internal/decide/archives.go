@@ -55,26 +55,27 @@ type Chores struct {
 func (c Chores) AreDue() bool { return c.Backup || len(c.Release) > 0 || c.Close }
 
 // ChoresOf takes nil for a volume that has no Secret. One without a claim has no pod, and needs no further backup.
-func ChoresOf(a *volume.Archive, v *volume.Volume, hasClaim bool, now time.Time) (c Chores) {
+//
+// origin is the snapshot from which the volume was filled, or nil. While it exists, it stands for the first backup. So a claim
+// that is made only to read a snapshot, as by Velero each night, leaves no backups behind.
+func ChoresOf(a *volume.Archive, v *volume.Volume, origin *volume.Snapshot, hasClaim bool, now time.Time) (c Chores) {
 	if slices.ContainsFunc(a.Snapshots, volume.Snapshot.IsPending) {
 		return c
 	}
 	isGone := v == nil || v.Phase == volume.Deleting
-	c.Backup = isBackedUp(v, hasClaim) && now.Sub(a.Newest).Abs() >= v.Backup.Period()
+	age, isExpected := BackupAge(a, v, hasClaim, now)
+	isNowhere := a.Newest.IsZero() && (origin == nil || origin.IsDeleted)
+	c.Backup = isExpected && (isNowhere || age >= v.Backup.Period())
 	// Without its volume, nothing can give a snapshot that has failed another instant.
 	c.Release = a.Names(func(s volume.Snapshot) bool { return s.IsDeleted || isGone && !s.IsReady })
 	c.Close = isGone && a.Version != "" && len(c.Release) == len(a.Snapshots)
 	return c
 }
 
-func isBackedUp(v *volume.Volume, hasClaim bool) bool {
-	return v != nil && v.Backup != nil && v.Phase == volume.Ready && hasClaim
-}
-
 // BackupAge returns for how long the writes to a volume have had no repeated backup. isExpected is false if it shall have none.
 func BackupAge(a *volume.Archive, v *volume.Volume, hasClaim bool, now time.Time) (age time.Duration, isExpected bool) {
 	switch {
-	case !isBackedUp(v, hasClaim):
+	case v == nil || v.Backup == nil || v.Phase != volume.Ready || !hasClaim:
 		return 0, false
 	case a.Newest.IsZero():
 		return now.Sub(time.Unix(v.Backup.Since, 0)).Abs(), true

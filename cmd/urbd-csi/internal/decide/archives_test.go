@@ -34,12 +34,24 @@ func TestChores(t *testing.T) {
 		"the last snapshot is gone": {nil, false, 0, []volume.Snapshot{deleted}, Chores{Release: []string{"deleted"}, Close: true}, false},
 	} {
 		a := &volume.Archive{Snapshots: c.snapshots, Newest: now.Add(-c.age), Version: "1"}
-		if got, late := ChoresOf(a, c.v, c.hasClaim, now), LateBackup(a, c.v, c.hasClaim, now); fmt.Sprint(got) != fmt.Sprint(c.want) || c.isLate != (late != "") {
+		if got, late := ChoresOf(a, c.v, nil, c.hasClaim, now), LateBackup(a, c.v, c.hasClaim, now); fmt.Sprint(got) != fmt.Sprint(c.want) || c.isLate != (late != "") {
 			t.Errorf("%s: the chores are %+v, and the warning is %q", name, got, late)
 		}
 	}
 	if late := LateBackup(&volume.Archive{}, hourly, true, now); late != "It has no backup yet." {
 		t.Errorf("a day without any backup has the warning %q", late)
+	}
+}
+
+func TestASnapshotStandsForTheFirstBackupOfItsCopy(t *testing.T) {
+	made, v := time.Unix(1_800_000_000, 0), newVolume("restored")
+	v.Backup = &volume.Schedule{Seconds: 3600, Since: made.Unix()}
+	for origin, wait := range map[*volume.Snapshot]time.Duration{nil: 0, {IsReady: true, IsDeleted: true}: 0, {IsReady: true}: time.Hour} {
+		for _, age := range []time.Duration{0, 59 * time.Minute, time.Hour} {
+			if due := ChoresOf(&volume.Archive{}, v, origin, true, made.Add(age)); due.Backup != (age >= wait) {
+				t.Errorf("%v after a restore from %+v the chores are %+v", age, origin, due)
+			}
+		}
 	}
 }
 

@@ -68,7 +68,7 @@ type Archive struct {
 	IsDisposable bool       `json:"disposable,omitempty"`
 	Snapshots    []Snapshot `json:"snapshots,omitempty"` // In the order in which they were asked for.
 
-	Newest  time.Time `json:"newest,omitzero"`   // The instant of the last state that was stored.
+	Newest  time.Time `json:"newest,omitzero"`   // The instant of the last repeated backup. A snapshot applies no rule, and reads nothing back.
 	Sender  string    `json:"sender,omitempty"`  // The node that was last asked for a state. Its daemon notes what changes.
 	Unfit   string    `json:"unfit,omitempty"`   // The node that was last found unfit for that.
 	Trouble string    `json:"trouble,omitempty"` // Why the last work on the repository has failed.
