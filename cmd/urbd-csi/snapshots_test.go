@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -331,6 +332,61 @@ func TestLongInterruptedClone(t *testing.T) {
 		return nil
 	})
 	s.newClaim("clone", "", 12*mib).create().snapshot("after")
+}
+
+func TestLongSourcesOfAnotherSize(t *testing.T) {
+	needLong(t)
+	s := newSite(t, time.Hour)
+	c := s.newClaim("data", "", 8*mib).create()
+
+	t.Log("A snapshot that waits while its volume grows has the size that a claim needs.")
+	await, release := s.holdStore(writingData)
+	s.cut(c.snapshotRequest("first"))
+	await()
+	q, ended := c.snapshotRequest("second"), make(chan error)
+	go func() { _, err := s.CreateSnapshot(t.Context(), q); ended <- err }()
+	s.awaitSnapshots(c.id, 2)
+	must(s.ControllerExpandVolume(t.Context(), &csi.ControllerExpandVolumeRequest{VolumeId: c.id, CapacityRange: &csi.CapacityRange{RequiredBytes: 12 * mib}}))
+	release()
+	check(t, <-ended)
+	if s.awaitReady(q); s.cut(q).SizeBytes != 12*mib {
+		t.Errorf("the snapshot is %v", s.cut(q))
+	}
+
+	t.Log("Kubernetes holds a clone's request against that of its source, whose volume may be larger.")
+	if r, err := s.CreateVolume(t.Context(), s.newClaim("clone", "", 8*mib).from(c.id).request); r.GetVolume().GetCapacityBytes() != 12*mib {
+		t.Errorf("the clone is %v (%v)", r, err)
+	}
+}
+
+func TestLongRestoresOfMissingStates(t *testing.T) {
+	needLong(t)
+	s := newSite(t, time.Hour)
+	c := s.newClaim("data", "", 4*mib).create()
+	c.startPod(s.nodes[0])
+	c.scribble(s.nodes[0], mib, "notrunc,fsync")
+	id := c.snapshot("first")
+
+	t.Log("Many calls at once start only a few restics.")
+	s.troubleStore(`for slot in 1 2 3 4; do if mkdir $dir/slot$slot 2>/dev/null; then $restic "$@"; code=$?; rmdir $dir/slot$slot; exit $code; fi; done; echo "a fifth restic" >&2; exit 1`)
+	var calls errgroup.Group
+	for range 12 {
+		calls.Go(func() error {
+			_, err := s.ListSnapshots(context.WithValue(t.Context(), onlyOnce{}, true), &csi.ListSnapshotsRequest{SnapshotId: c.id + "@2027-01-09T060000Z-17"})
+			return err
+		})
+	}
+	if err := calls.Wait(); err != nil {
+		t.Error(err)
+	}
+
+	t.Log("A restore whose state goes away ends with a final code, so the provisioner can give it up.")
+	s.troubleStore(`[ "$1" != mount ] || rm -f "$RESTIC_REPOSITORY"/snapshots/*`)
+	restored := s.newClaim("restored", "", 4*mib).from(id)
+	call, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	_, err := s.CreateVolume(call, restored.request)
+	expectCode(t, err, codes.NotFound)
 }
 
 // Locations and Secrets keep these forms for ever.

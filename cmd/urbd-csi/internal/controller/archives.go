@@ -192,6 +192,7 @@ func (c *Controller) takeSnapshot(ctx context.Context, h volume.Handle) error {
 		}
 		if err := c.editSnapshot(ctx, h, func(a *volume.Archive, stored *volume.Snapshot) {
 			stored.Node, stored.Task, a.Sender = s.Node, t.Key, s.Node
+			stored.Size = t.Description.Size // The volume may have grown while the snapshot has waited.
 		}); err != nil {
 			return err
 		}

@@ -113,6 +113,7 @@ type Controller struct {
 	locks     volume.Locks
 	placing   sync.Mutex // It is held from the look at numbers and space until the Secret has taken its share.
 	creations chan struct{}
+	looks     chan struct{}
 
 	mu               sync.Mutex
 	heard            map[string]answer           // By node.
@@ -128,7 +129,7 @@ type Controller struct {
 func New(o Options, cluster Cluster, log zerolog.Logger) *Controller {
 	return &Controller{Options: o, cluster: cluster, agents: link.NewClient(o.TLSDir), log: log, creations: make(chan struct{}, plannersAtOnce),
 		heard: map[string]answer{}, judged: map[string]*volume.Findings{}, failures: map[string]time.Time{}, busy: map[string]bool{},
-		setbacks: map[string]time.Time{}, archiveChanged: make(chan struct{})}
+		setbacks: map[string]time.Time{}, archiveChanged: make(chan struct{}), looks: make(chan struct{}, looksAtOnce)}
 }
 
 // Lead lets this controller change volumes until term ends.

@@ -9,8 +9,8 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"sync"
 
-	"golang.org/x/sync/errgroup"
 	"k8s.io/apimachinery/pkg/api/resource"
 	"sigs.k8s.io/yaml"
 
@@ -35,25 +35,22 @@ func (f finding) claim() string {
 // newestStates returns that of each volume in the location, by their claims and then the newest first. The error names the
 // volumes that are left out, because one damaged repository must not hide the others.
 func (c *Controller) newestStates(ctx context.Context) ([]finding, error) {
-	const atOnce = 4
 	o, err := c.consult(ctx, task.Task{Kind: task.Entries})
 	if err != nil {
 		return nil, err
 	}
 	all, errs := make([]finding, len(o.Volumes)), make([]error, len(o.Volumes))
-	var looks errgroup.Group
-	looks.SetLimit(atOnce)
+	var looks sync.WaitGroup
 	for i, id := range o.Volumes {
-		looks.Go(func() error {
+		looks.Go(func() {
 			if s, err := c.look(ctx, volume.Handle{Volume: id}); err != nil {
 				errs[i] = fmt.Errorf("%s is left out: %w", id, err)
 			} else if s != nil {
 				all[i] = finding{volume.Handle{Volume: id, Name: s.Name}, s}
 			}
-			return nil
 		})
 	}
-	_ = looks.Wait() // No look fails.
+	looks.Wait()
 	all = slices.DeleteFunc(all, func(f finding) bool { return f.state == nil })
 	slices.SortFunc(all, func(a, b finding) int {
 		return cmp.Or(cmp.Compare(a.claim(), b.claim()), b.state.Time.Compare(a.state.Time))

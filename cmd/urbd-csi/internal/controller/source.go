@@ -61,10 +61,14 @@ func (c *Controller) fitState(ctx context.Context, v *volume.Volume, size *csi.C
 		}
 	}
 	if found == nil {
-		return status.Errorf(codes.NotFound, "there is no snapshot %s. 'urbd-csi backups' lists what %s has", h, c.Location)
+		return c.noState(h)
 	}
 	d := found.Description
 	return request.FitSource(v, size, d.FS, d.Size, found.Bytes, d.Sector)
+}
+
+func (c *Controller) noState(h volume.Handle) error {
+	return status.Errorf(codes.NotFound, "there is no snapshot %s. 'urbd-csi backups' lists what %s has", h, c.Location)
 }
 
 func (c *Controller) fitOriginal(ctx context.Context, v *volume.Volume, size *csi.CapacityRange) error {
@@ -73,7 +77,8 @@ func (c *Controller) fitOriginal(ctx context.Context, v *volume.Volume, size *cs
 	if err != nil {
 		return err
 	}
-	return request.FitSource(v, size, original.FS, original.Size, w.Copy(readers[0], original.ID).Size, w.SectorOf(original))
+	// The provisioner wants the request of the original's claim. The original may have more, as one that was filled from a logical volume does.
+	return request.FitSource(v, size, original.FS, 0, max(original.Size, w.Copy(readers[0], original.ID).Size), w.SectorOf(original))
 }
 
 // originalOf returns the source of a clone, and the nodes that can read it.
@@ -129,7 +134,7 @@ func (c *Controller) fill(ctx context.Context, v *volume.Volume, w decide.World,
 		}
 	}
 	if hasBegun(); last.HasEnded {
-		return failureOf(node, last)
+		return c.endOfFill(ctx, v, node, last)
 	}
 	waiting, cancel := context.WithTimeout(ctx, fillPatience)
 	defer cancel()
@@ -137,7 +142,21 @@ func (c *Controller) fill(ctx context.Context, v *volume.Volume, w decide.World,
 	if errors.Is(err, context.DeadlineExceeded) {
 		return fmt.Errorf("%s is being filled from %s, and has got %s of %s so far", v.ID, v.Source, prose.Size(uint64(last.Done)), prose.Size(uint64(cmp.Or(last.Total, v.Size))))
 	}
-	return cmp.Or(err, failureOf(node, o))
+	if err != nil {
+		return err
+	}
+	return c.endOfFill(ctx, v, node, o)
+}
+
+// endOfFill gives a failure a final code if the state is gone. After any other code the provisioner goes on asking, even when
+// the claim has been deleted.
+func (c *Controller) endOfFill(ctx context.Context, v *volume.Volume, node string, o task.Outcome) error {
+	if h, isState := volume.ParseHandle(v.Source); isState && o.Failure != "" {
+		if found, err := c.look(ctx, h, node); found == nil && err == nil {
+			return c.noState(h)
+		}
+	}
+	return failureOf(node, o)
 }
 
 // prepareFill completes the task, and returns the member for it.

@@ -105,8 +105,17 @@ func (c *Controller) changeRegister(ctx context.Context, kind task.Kind, id stri
 	return err
 }
 
+// looksAtOnce bounds the restics on one node when the sidecars ask for all claims of a new cluster at once.
+const looksAtOnce = 4
+
 // look returns nil if the store answers, and has no such state. Without a name it returns the newest state of the volume.
 func (c *Controller) look(ctx context.Context, h volume.Handle, wanted ...string) (*task.State, error) {
+	select {
+	case c.looks <- struct{}{}:
+		defer func() { <-c.looks }()
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
 	o, err := c.consult(ctx, task.Task{Kind: task.Look, Volume: h.Volume, Name: h.Name}, wanted...)
 	if err != nil || len(o.States) == 0 {
 		return nil, err
