@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -292,6 +293,35 @@ func TestLongSnapshotsInTrouble(t *testing.T) {
 	s.troubleStore("")
 	s.awaitNothingLeft()
 	s.expectEmptyStore()
+}
+
+func TestLongRebootDuringARestore(t *testing.T) {
+	needLong(t)
+	s := newSite(t, time.Hour)
+	alpha := s.nodes[0]
+	c := s.newClaim("data", "", 8*mib).create()
+	c.startPod(alpha)
+	c.scribble(alpha, 8*mib, "notrunc,fsync")
+	restored := s.newClaim("restored", "", 8*mib).from(c.snapshot("first"))
+
+	await, release := s.holdStore(readingData)
+	call, cancel := context.WithCancel(t.Context())
+	ended := make(chan error)
+	go func() { _, err := s.CreateVolume(call, restored.request); ended <- err }()
+	await()
+	cancel()
+	expectCode(t, <-ended, codes.Canceled)
+
+	t.Log("The other disk's node reboots. It joins the restore again, which need not start over.")
+	begun := restored.secret()
+	other := s.nodes[slices.IndexFunc(s.nodes, func(n *siteNode) bool { return n != alpha && begun.HasDisk(n.kubeName()) })]
+	other.stop()
+	other.startAgent()
+	release()
+	restored.create().expectSum(other, 8*mib, c.sum(alpha, 8*mib))
+	if fills := strings.Count(alpha.agent.Log(), `"message":"fill"`); fills != 1 {
+		t.Errorf("the volume was filled %d times", fills)
+	}
 }
 
 func TestLongInterruptedClone(t *testing.T) {

@@ -21,7 +21,8 @@ import (
 // Do carries out a request of the controller. One that a later request has overtaken is refused.
 func (a *Agent) Do(ctx context.Context, verb link.Verb, v *volume.Volume) error {
 	do, isKnown := map[link.Verb]func(context.Context, *volume.Volume, *volume.Copy) error{
-		link.Keep: a.keep, link.Format: a.format, link.Trim: a.trim, link.Remove: a.remove, link.Force: a.force, link.Unforce: a.unforce}[verb]
+		link.Keep: a.keep, link.Format: a.format, link.Rejoin: a.rejoin,
+		link.Trim: a.trim, link.Remove: a.remove, link.Force: a.force, link.Unforce: a.unforce}[verb]
 	if !isKnown {
 		return fmt.Errorf("this agent does not know the request %q. Wait for the end of the upgrade", verb)
 	}
@@ -98,6 +99,17 @@ func (a *Agent) format(ctx context.Context, v *volume.Volume, c *volume.Copy) er
 		return fmt.Errorf("%s is not being created on this node, and is not formatted", v.ID)
 	}
 	return a.writeFirst(ctx, v, func() error { return a.makeFileSystem(ctx, v) })
+}
+
+// rejoin does for a new volume what Upkeep does for one that is ready. Only the controller knows that init has ended.
+func (a *Agent) rejoin(ctx context.Context, v *volume.Volume, c *volume.Copy) error {
+	if c == nil || !c.IsConfigured || v.Phase != volume.Creating {
+		return fmt.Errorf("%s is not being created on this node", v.ID)
+	}
+	if err := activate(ctx, v.ID); err != nil {
+		return err
+	}
+	return adm(ctx, "adjust", v.ID)
 }
 
 // firstPatience bounds each wait for the peers of a new volume. A task has no call whose end would do that.

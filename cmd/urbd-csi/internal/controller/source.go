@@ -132,6 +132,10 @@ func (c *Controller) fill(ctx context.Context, v *volume.Volume, w decide.World,
 		if err != nil {
 			return err
 		}
+	} else if !last.HasEnded {
+		if err := c.rejoin(ctx, v, w); err != nil {
+			return err
+		}
 	}
 	if hasBegun(); last.HasEnded {
 		return c.endOfFill(ctx, v, node, last)
@@ -146,6 +150,18 @@ func (c *Controller) fill(ctx context.Context, v *volume.Volume, w decide.World,
 		return err
 	}
 	return c.endOfFill(ctx, v, node, o)
+}
+
+// rejoin brings a volume that is being filled up on the members that have rebooted, because the task waits for them.
+func (c *Controller) rejoin(ctx context.Context, v *volume.Volume, w decide.World) error {
+	for _, m := range v.Members {
+		if has := w.Copy(m.Node, v.ID); has != nil && !has.IsUp {
+			if err := c.do(ctx, w, m.Node, link.Rejoin, v); err != nil {
+				return fmt.Errorf("%s: %w", m.Node, err)
+			}
+		}
+	}
+	return nil
 }
 
 // endOfFill gives a failure a final code if the state is gone. After any other code the provisioner goes on asking, even when

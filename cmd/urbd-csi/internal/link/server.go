@@ -23,6 +23,7 @@ type Verb string
 const (
 	Keep    Verb = "keep"    // stores the record, and makes or enlarges the disk
 	Format  Verb = "format"  // makes the file system of a new volume
+	Rejoin  Verb = "rejoin"  // brings up a volume that is being filled
 	Trim    Verb = "trim"    // removes the disk of a tie-breaker
 	Remove  Verb = "remove"  // removes all of the volume
 	Force   Verb = "force"   // promotes the node with the last disk, without quorum
