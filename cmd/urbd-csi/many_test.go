@@ -44,7 +44,7 @@ func (s *site) timed(what string, step func()) {
 
 // BenchmarkManyClaims shows what grows with the number of volumes: a further claim, doing nothing, and the rebuild of a node.
 func BenchmarkManyClaims(b *testing.B) {
-	const batch = 50
+	batch := min(*manyClaims, 50)
 	s := newSite(b, time.Hour)
 	for made := 0; made < *manyClaims; made += batch {
 		s.timed(fmt.Sprintf("claims %d to %d", made+1, made+batch), func() {
@@ -63,12 +63,11 @@ func BenchmarkManyClaims(b *testing.B) {
 	}
 	s.timed("doing nothing", func() { time.Sleep(20 * time.Second) })
 
-	const rebuilt = 10
+	rebuilt := min(*manyClaims, 10)
 	gamma := s.nodes[2]
 	gamma.reinstall()
 
 	s.timed(fmt.Sprintf("the first %d volumes on a node that was installed anew", rebuilt), func() {
-
 		s.await("the rebuild", func() error {
 			if files, _ := os.ReadDir(gamma.Root("/etc/urbd.d")); len(files) < rebuilt {
 				return fmt.Errorf("%d volumes are there", len(files))
