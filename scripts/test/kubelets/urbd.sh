@@ -56,6 +56,8 @@ story() {
 	health
 } 2>&1
 
+end_pods() { quiet kubectl -n urbd delete pods --wait=false --grace-period=1 -l "app.kubernetes.io/name=urbd-csi-$1"; }
+
 has_event() { kubectl get events --field-selector "involvedObject.name=$1" 2>/dev/null | grep -q "$2"; }
 is_clean() { [ -z "$(find "$RIG"/?/lib/urbd -name '*pvc-*'; kubectl get -A -o name pv; kubectl -n urbd get -o name secrets -l urbd.github.io/volume)" ]; }
 
@@ -107,8 +109,35 @@ writers() {
 	END
 }
 
+# database [CLASS]: the StatefulSet pg. Its client commits numbered rows, and notes them as "writers" does. The programs are the machine's.
+database() {
+	local programs user mounts='{name: usr, mountPath: /usr}, {name: usr, mountPath: /lib, subPath: lib}, {name: usr, mountPath: /lib64, subPath: lib64}, {name: users, mountPath: /etc/passwd}'
+	programs=$(dirname "$(find /usr/lib/postgresql -name initdb | sort -V | tail -1)") user=$(id -u postgres) || fail "there is no PostgreSQL"
+	psql=("$programs/psql" -h 127.0.0.1 -qAt -v ON_ERROR_STOP=1)
+	install -d -m 777 "$RIG/answered"
+	kubectl apply -f - >/dev/null <<-END || fail "the database"
+		{apiVersion: apps/v1, kind: StatefulSet, metadata: {name: pg}, spec: {
+		  selector: {matchLabels: {app: pg}},
+		  volumeClaimTemplates: [{metadata: {name: data}, spec: {storageClassName: ${1:-urbd}, accessModes: [ReadWriteOnce], resources: {requests: {storage: 320Mi}}}}],
+		  template: {metadata: {labels: {app: pg}}, spec: {
+		    terminationGracePeriodSeconds: 2, securityContext: {runAsUser: $user, fsGroup: $user},
+		    containers: [
+		      {name: server, image: "localhost/busybox:rig", volumeMounts: [$mounts, {name: data, mountPath: /data}],
+		       command: [sh, -c, '[ -e /data/pg ] || { rm -rf /data/new; $programs/initdb -k -A trust /data/new && mv /data/new /data/pg && sync /data; } &&
+		         chmod 700 /data/pg && exec $programs/postgres -D /data/pg -k "" -c jit=off -c max_wal_size=64MB -c min_wal_size=32MB']},
+		      {name: client, image: "localhost/busybox:rig", volumeMounts: [$mounts, {name: answered, mountPath: /answered}],
+		       env: [{name: NODE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}],
+		       command: [sh, -c, 'while sleep 0.2; do { echo "create table if not exists log (n int primary key, node text);";
+		         while echo "insert into log select coalesce(max(n), 0) + 1, ''\$NODE'' from log returning n || '' '' || node;"; do sleep 0.2; done; } |
+		         ${psql[*]} >>/answered/\$HOSTNAME; done']}],
+		    volumes: [{name: answered, hostPath: {path: $RIG/answered}}, {name: usr, hostPath: {path: /usr}}, {name: users, hostPath: {path: /etc/passwd}}]}}}}
+	END
+}
+has_all_rows() { judge pg-0 "${psql[@]}" -c "select n || ' ' || node from log"; }
+
 # newest POD: the number and the node of the last record that was answered.
 newest() { tail -1 "$RIG/answered/$1" 2>/dev/null || echo 0 none; }
+number_of() { newest "$1" | cut -d' ' -f1; }
 node_of() { newest "$1" | cut -d' ' -f2; }
 has_written() { # POD AFTER NOT_ON
 	local number node
@@ -118,7 +147,7 @@ has_written() { # POD AFTER NOT_ON
 
 # writes POD [NOT_ON]: waits for a further record, from another node than NOT_ON.
 writes() {
-	PATIENCE=300 PAUSE=0.1 await has_written "$1" "$(newest "$1" | cut -d' ' -f1)" "${2:-none}" || fail "$1 does not write: $(story)"
+	PATIENCE=300 PAUSE=0.1 await has_written "$1" "$(number_of "$1")" "${2:-none}" || fail "$1 does not write: $(story)"
 }
 
 # judge POD [COMMAND...]: the volume has each answered record. Two writers would have given one number twice, each with its own node.

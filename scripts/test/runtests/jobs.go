@@ -240,6 +240,12 @@ var jobs = []job{
 		commands:  []string{kubeletDeps, imageOfChart, "env KUBE_BIN=$KUBE_BIN scripts/test/kubelets/storm $SECONDS $SEED"},
 	},
 	{
+		name: "claims-snapshots", about: "snapshots in S3, PostgreSQL in a new cluster, and a storm of snapshots and clones",
+		variables: []variable{{"KUBE_BIN", ""}, {"SECONDS", "1200"}, {"SEED", "1"}},
+		commands: []string{kubeletDeps, imageOfChart, "env KUBE_BIN=$KUBE_BIN scripts/test/kubelets/snapshots",
+			"env KUBE_BIN=$KUBE_BIN scripts/test/kubelets/snapshot-storm $SECONDS $SEED"},
+	},
+	{
 		name: "claims-bench", about: "the time of one claim and of 50, and the memory of the CSI driver's agents",
 		variables: []variable{{"KUBE_BIN", ""}},
 		commands:  []string{kubeletDeps, imageOfChart, "env KUBE_BIN=$KUBE_BIN scripts/test/kubelets/bench"},
