@@ -84,7 +84,7 @@ func (t *mesh) lines(i int, disk, medium string) (all []string) {
 	}
 	add := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
 	port := func(from, to int) int { return 7000 + 10*(t.minor+from) + to }
-	add("setup new-resource n%d %[1]d --auto-promote=no --quorum=%s", i, quorum)
+	add("setup new-resource n%d %[1]d --auto-promote=no --quorum=%s", i, quorum) // It has to be the first.
 	if client && i == 0 {
 		add("setup new-minor n0 %d 0 --diskless", t.minor)
 	} else {
@@ -115,14 +115,19 @@ func (t *mesh) run(ctx context.Context, lines ...string) error {
 
 // up leaves the first node Primary, and all disks UpToDate and filled.
 func (t *mesh) up(ctx context.Context, disks []string, medium string) error {
-	for i := range t.nodes {
-		if err := t.run(ctx, t.lines(i, disks[i], medium)...); err != nil {
+	for i := range t.nodes { // Other threads wait for a ring while a block device is made.
+		if err := t.run(ctx, t.lines(i, disks[i], medium)[0]); err != nil {
 			return err
 		}
 		if t.pid != 0 {
 			if err := await(ctx, "the thread of an engine", func() bool { return t.engines.findNext(t.pid) }); err != nil {
 				return err
 			}
+		}
+	}
+	for i := range t.nodes {
+		if err := t.run(ctx, t.lines(i, disks[i], medium)[1:]...); err != nil {
+			return err
 		}
 	}
 	if err := await(ctx, "connections of "+t.what, func() bool { return t.count(ctx, "all", "replication:Established") == t.nodes*(t.nodes-1) }); err != nil {
