@@ -94,7 +94,7 @@ func Run(ctx context.Context, o Options, stand Stand) (Cells, error) {
 	for _, noCache := range []bool{true, false} {
 		for _, nodes := range []int{2, 3} {
 			var tasks []task
-			for _, w := range rows {
+			for _, w := range commitsLast() {
 				for _, c := range columns {
 					if c.NoCache == noCache && w.cluster == (nodes == 3) && o.wants(c, w) {
 						tasks = append(tasks, task{w, c})
@@ -110,6 +110,12 @@ func Run(ctx context.Context, o Options, stand Stand) (Cells, error) {
 		}
 	}
 	return r.cells, nil
+}
+
+// commitsLast orders the rows. After commits urbd gives FUA to some more writes, and those would be all that a row measures.
+func commitsLast() []row {
+	commits := func(r row) bool { return r.flushes || r.run != nil }
+	return slices.Concat(slices.DeleteFunc(slices.Clone(rows), commits), slices.DeleteFunc(slices.Clone(rows), func(r row) bool { return !commits(r) }))
 }
 
 type task struct {
