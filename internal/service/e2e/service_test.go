@@ -273,5 +273,7 @@ func TestShortCut(t *testing.T) {
 	t.Log("Only the node that was shut down first boots again.")
 	alpha.Shutdown()
 	beta.Boot()
+	// A force has to know what it overrules: it ends if gamma tells of newer data only afterwards.
+	awaitMatch(t, beta, "urbdadm status db", "peer-disk:Diskless")
 	followAdviceToForce(t, beta)
 }
