@@ -59,7 +59,7 @@ const atOnce = "4"
 // hung is the time after which a package's tests count as hanging. It shares two cores with three
 // others, on a machine that may be busy. At the lowest priority it may wait for a whole run.
 const (
-	hung            = "25m"
+	hung            = "40m"
 	hungGuest       = "25m"
 	hungLowPriority = "80m"
 )
