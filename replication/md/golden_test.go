@@ -79,7 +79,7 @@ func TestGoldenApply(t *testing.T) {
 			t.Errorf("%s: marked %d MiB, drbdmeta %d", name, got, marked>>20)
 		}
 		store(t, m, &sb, l, b)
-		if got, want := m.Hash(), mdtest.Load(t, name+"-applied").Hash(); got != want {
+		if !m.Equal(mdtest.Load(t, name+"-applied")) {
 			t.Errorf("%s: the image differs from what drbdmeta made", name)
 		}
 	}

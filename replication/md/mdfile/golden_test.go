@@ -80,7 +80,7 @@ func TestGoldenApplyAL(t *testing.T) {
 		if err != nil || (a.Bits*4096+1<<19)>>20 != wantMiB {
 			t.Errorf("%s: marked %d bits, error %v; want %d MiB", name, a.Bits, err, wantMiB)
 		}
-		if p.Device.(*mdtest.Image).Hash() != mdtest.Load(t, name+"-applied").Hash() {
+		if !p.Device.(*mdtest.Image).Equal(mdtest.Load(t, name+"-applied")) {
 			t.Errorf("%s: the image differs from what drbdmeta made", name)
 		}
 		if again, err := f.ApplyAL(); again.Bits != 0 || err != nil {
@@ -99,7 +99,7 @@ func TestGoldenCreate(t *testing.T) {
 	if _, err := Create(p, sb); err != nil {
 		t.Fatal(err)
 	}
-	if m.Hash() != mdtest.Load(t, "v09-int-64m-p3-fresh").Hash() {
+	if !m.Equal(mdtest.Load(t, "v09-int-64m-p3-fresh")) {
 		t.Error("fresh meta data differ from those of drbdmeta")
 	}
 }

@@ -34,7 +34,7 @@ func (b *brittle) WriteAt(p []byte, off int64) (int, error) {
 // the same bitmap as doing it once.
 func TestApplyALInterrupted(t *testing.T) {
 	const name = "v09-int-512m-p3-kernel-primary"
-	want := mdtest.Load(t, name+"-applied").Hash()
+	want := mdtest.Load(t, name+"-applied")
 	for n := 0; ; n++ {
 		p := place(t, name)
 		disk := &brittle{p.Device.(*mdtest.Image), n}
@@ -57,7 +57,7 @@ func TestApplyALInterrupted(t *testing.T) {
 		if _, err := f.ApplyAL(); err != nil {
 			t.Fatalf("again, after %d writes: %v", n, err)
 		}
-		if n%4 == 0 && disk.Hash() != want { // the hash of 512 MiB takes its time
+		if !disk.Equal(want) {
 			t.Fatalf("interrupted after %d writes: the image differs", n)
 		}
 	}

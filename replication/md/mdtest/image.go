@@ -1,6 +1,7 @@
 package mdtest
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"io"
@@ -64,6 +65,18 @@ func (m *Image) At(off int64, n int) []byte {
 		panic(err)
 	}
 	return p
+}
+
+// Equal reports whether both images read the same. It looks only at the pages that one of them has stored.
+func (m *Image) Equal(o *Image) bool { return m.Size == o.Size && m.isIn(o) && o.isIn(m) }
+
+func (m *Image) isIn(o *Image) bool {
+	for n, page := range m.pages {
+		if *page != *cmp.Or(o.pages[n], &zeroPage) {
+			return false
+		}
+	}
+	return true
 }
 
 // Hash returns the SHA-256 of the whole image in hex.
