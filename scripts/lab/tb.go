@@ -92,9 +92,11 @@ func Eventually(t TB, within time.Duration, what string, look func() error) {
 // error: for what must not happen.
 func Stays(t TB, d time.Duration, what string, look func() error) {
 	t.Helper()
-	for end := time.Now().Add(Scale(d)); time.Now().Before(end); time.Sleep(pollEvery) {
+	for begin := time.Now(); time.Since(begin) < Scale(d); {
+		looked := time.Now()
 		if err := look(); err != nil {
 			t.Fatalf("%s: %v", what, err)
 		}
+		time.Sleep(pauseAfter(time.Since(looked), time.Since(begin)))
 	}
 }

@@ -50,6 +50,7 @@ func (s *applyStorm) note(what, format string, args ...any) {
 
 // round changes the cluster from some nodes, and returns those that it has then.
 func (s *applyStorm) round(nodes string) string {
+	s.load.Tireless = true
 	s.startLoad(s.r.Uint64())
 	var lost *native.Node
 	switch n := s.oneOf(nodes); s.r.IntN(6) {

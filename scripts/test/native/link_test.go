@@ -69,7 +69,7 @@ func TestLinkTwoVolumes(t *testing.T) {
 	c := New(t, Options{Volumes: 2, DiskMB: 48, Disk: "c-plan-ahead 0; resync-rate 4M;"})
 	a, b := c.Nodes[0], c.Nodes[1]
 	a.Run("urbdadm", "primary", Resource)
-	var loads [2]Load
+	loads := [2]Load{{Tireless: true}, {Tireless: true}} // Both resyncs have to last until they are seen.
 	for v := range loads {
 		loads[v].Start(a, Minor(0, v), uint64(v))
 		loads[v].Await(t)

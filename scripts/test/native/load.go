@@ -18,19 +18,29 @@ const (
 	mostAtOne = 16 // blocks of a request
 
 	answerWithin = time.Minute // when nothing is broken any more
+
+	sprint = 500                   // requests after Start and after Await that follow each other without a pause
+	beat   = 40 * time.Millisecond // After those, each worker makes a request at each beat.
 )
 
 // Load is a client that knows what it wrote. It writes, with FUA and without, zeroes,
 // flushes, reads, and checks what it reads.
+//
+// At full speed it would take all cores for as long as a test waits. So it sprints only after Start and Await. A test
+// calls Await just before a fault that has to meet requests under way.
 type Load struct {
 	*model
 	Span  int64 // If it is not 0, the load uses only so many bytes at the start of the volume.
 	Guest Guest // It may be nil.
 
+	Tireless bool // The sprint never ends.
+
 	Done   atomic.Int64 // requests that were acknowledged
 	Failed atomic.Int64 // requests that got an I/O error
 	HungUp atomic.Int64 // requests whose connection ended before their answer
 	Tried  atomic.Int64 // blocks that were to be written, 4 KiB each
+
+	sprintEnd atomic.Int64 // a value of Done
 
 	last    atomic.Pointer[string] // of those that failed
 	clients []*Client
@@ -78,6 +88,7 @@ func (l *Load) Start(n *Node, minor int, seed uint64) {
 		l.stop = make(chan struct{})
 	}
 	l.clients = append(l.clients, c)
+	l.sprintEnd.Store(l.Done.Load() + sprint)
 	for i := range workers {
 		r := rand.New(rand.NewPCG(seed, uint64(i)))
 		l.all.Go(func() {
@@ -86,8 +97,16 @@ func (l *Load) Start(n *Node, minor int, seed uint64) {
 				if !l.request(c, r, data) {
 					return
 				}
+				l.rest()
 			}
 		})
+	}
+}
+
+// rest waits for the next beat, unless the load sprints. All workers have the same beat, so their requests still meet.
+func (l *Load) rest() {
+	if !l.Tireless && l.Done.Load() >= l.sprintEnd.Load() {
+		time.Sleep(time.Until(time.Now().Truncate(beat).Add(beat)))
 	}
 }
 
@@ -103,10 +122,11 @@ func (l *Load) stopped() bool {
 // Running tells whether Halt is due.
 func (l *Load) Running() bool { return len(l.clients) > 0 }
 
-// Await waits until some more requests were acknowledged.
+// Await begins a sprint, and waits until some of its requests were acknowledged.
 func (l *Load) Await(t lab.TB) {
 	t.Helper()
 	from := l.Done.Load()
+	l.sprintEnd.Store(from + sprint)
 	lab.Eventually(t, patience, "load", func() error {
 		if now := l.Done.Load(); now < from+50 {
 			return fmt.Errorf("%d requests, then %d", from, now)

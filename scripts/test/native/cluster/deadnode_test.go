@@ -77,7 +77,7 @@ func BenchmarkSlowPeer(b *testing.B) {
 			}
 		}()
 	}
-	var load native.Load
+	load := native.Load{Tireless: true}
 	load.Start(c.Nodes[0], native.Minor(0, 0), 1)
 	delays := []time.Duration{20 * time.Millisecond, 300 * time.Millisecond, 2 * time.Second, 100 * time.Millisecond}
 	for i, end := 0, time.Now().Add(*slowPeerTime); time.Now().Before(end) && !ended.Load(); i++ {

@@ -51,7 +51,7 @@ func TestShortOutagesCostNothing(t *testing.T) {
 		limitLink(t, n)
 		n.Watch(func(s *native.Status) { wasParted.CompareAndSwap(false, !s.Connected()) })
 	}
-	var load native.Load
+	load := native.Load{Tireless: true}
 	load.Start(c.Nodes[0], native.Minor(0, 0), 1)
 	defer load.End(t)
 	fillQueues := func() {

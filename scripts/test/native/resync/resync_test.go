@@ -127,7 +127,7 @@ func TestWritesBesideHoles(t *testing.T) {
 	meet(c)
 	b.Run("urbdadm", "pause-sync", r0)
 	a.Run("urbdadm", "primary", "--force", r0)
-	var load native.Load
+	load := native.Load{Tireless: true}
 	load.Start(a, native.Minor(0, 0), 1)
 	load.Await(t)
 	b.Run("urbdadm", "resume-sync", r0)

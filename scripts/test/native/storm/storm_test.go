@@ -81,6 +81,7 @@ func live(t *testing.T, seed uint64, d time.Duration, total tally) {
 		t.Fatal(err)
 	}
 	s := &storm{t: t, r: rand.New(rand.NewPCG(seed, 0)), seed: seed, logs: logs, begin: time.Now(), tally: total, known: os.Getenv("URBD_STORM_KNOWN") != ""}
+	s.l.Tireless = true
 	t.Cleanup(s.report)
 	s.protocol = s.pick("C", "C", "A", "B")
 	o := native.Options{Faults: true, Protocol: s.protocol, DiskMB: 1 << (4 + s.r.IntN(3)), Logs: logs, Checksums: hasChecksums(),
