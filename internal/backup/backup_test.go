@@ -60,10 +60,12 @@ func expectQEMUReads(t failer, p Place, name string, want map[int]content) {
 // Whatever happens to the volumes, each state that is kept has what they had at its instant, for us and for QEMU.
 func TestStatesAreWhatTheVolumesWere(t *testing.T) {
 	for seed := range 6 {
-		rapid.Custom(func(r *rapid.T) bool {
-			lifeOfAFolder(t, r, Place{Host: []string{"", farHost}[seed%2], Path: t.TempDir() + "/r0"})
-			return true
-		}).Example(seed)
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			rapid.Custom(func(r *rapid.T) bool {
+				lifeOfAFolder(t, r, Place{Host: []string{"", farHost}[seed%2], Path: t.TempDir() + "/r0"})
+				return true
+			}).Example(seed)
+		})
 	}
 }
 

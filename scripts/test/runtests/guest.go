@@ -7,10 +7,6 @@ import (
 	"github.com/urbd/urbd/scripts/gotool"
 )
 
-// longTests are those of which a shorter one of the same kind is here. The jobs
-// kill-test and powercut-test of "make long" run them all.
-const longTests = "^TestDeath_Xfs|^TestPower_Xfs"
-
 // Some things work otherwise on newer kernels than the one of the tests: what is handed
 // over there is tried there, too.
 const (
@@ -25,7 +21,7 @@ func guest(t *tally, free *os.File) error {
 		t.warn("GUEST TESTS SKIPPED, nothing ran on real ublk (URBD_SKIP_GUEST=1)")
 		return nil
 	}
-	args := []string{"run", "./scripts/test/guesttest", "-json", "-timeout", hungGuest, "-skip", longTests}
+	args := []string{"run", "./scripts/test/guesttest", "-json", "-timeout", hungGuest, leftOut(thoroughGuests)}
 	var released []string // their daemons are upgraded, and taken back to, below a mounted file system
 	for _, commit := range gotool.Upgradable {
 		switch {
@@ -50,7 +46,7 @@ func guestNewer(t *tally) error {
 	if os.Getenv("URBD_SKIP_GUEST") == "1" {
 		return nil // the stage guest says so
 	}
-	c := command("go", "run", "./scripts/test/guesttest", "-json", "-out", "out/guest-newer", "-run", newerTests)
+	c := command("go", "run", "./scripts/test/guesttest", "-json", "-out", "out/guest-newer", "-run", newerTests, leftOut(thoroughNewer))
 	c.Env = append(c.Env, "URBD_GUEST_KERNEL="+newerKernel)
 	return t.goTest("guest with a newer kernel", c)
 }

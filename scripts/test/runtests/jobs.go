@@ -4,6 +4,12 @@ import tree "github.com/urbd/urbd/internal/cli/build"
 
 // jobs are the runs of "make long": those that take too long for "make test", or that need more than this tree.
 var jobs = []job{
+	{
+		name: "thorough", about: `"make test", or its stages in ONLY, with the expensive tests that it leaves out; for each release`,
+		variables: []variable{{"ONLY", ""}},
+		commands:  []string{deps, "go run ./scripts/test/runtests thorough $ONLY..."},
+	},
+
 	// On this machine.
 	{
 		name: "shake", about: "tests while goroutines are held up at random",

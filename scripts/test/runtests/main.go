@@ -3,6 +3,7 @@
 //	go run ./scripts/test/runtests
 //	go run ./scripts/test/runtests vet lint unit
 //	go run ./scripts/test/runtests quick
+//	go run ./scripts/test/runtests thorough
 //	go run ./scripts/test/runtests long JOB=storm SECONDS=60
 //
 // Without names all stages run, whatever fails; schedule.go says which of them run beside
@@ -10,6 +11,8 @@
 // events of "go test -json", a test with subtests by its subtests; a vet or lint run, and a
 // package that does not build, count as one. A table says what time each stage took. The
 // last line is "N passed, N failed", and the exit status is 1 if anything failed.
+//
+// After "thorough" the stages also run the expensive tests that thorough.go lists.
 //
 // With "long" it runs a job of "make long" instead; jobs.go has their table.
 package main
@@ -56,10 +59,14 @@ func main() {
 		r.total.fail("modules", err.Error())
 	}
 	os.Setenv("GOFLAGS", buildFlags+" "+os.Getenv("GOFLAGS"))
-	if len(os.Args) == 1 {
+	names := os.Args[1:]
+	if isThorough = len(names) > 0 && names[0] == "thorough"; isThorough {
+		names = names[1:]
+	}
+	if len(names) == 0 {
 		r.everything()
 	}
-	for _, name := range os.Args[1:] {
+	for _, name := range names {
 		r.named(name)
 	}
 	r.printTimes()

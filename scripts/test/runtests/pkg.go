@@ -13,7 +13,11 @@ type pkg struct {
 	result map[string]string           // "pass", "fail" or "skip", by test
 	order  []string
 	first  map[string]string // what tests said that failed before they passed, alone
+	slow   []string          // the tests that have taken long, each with its time
 }
+
+// slowSeconds is the time from which a test is named beside its package's verdict. That shows where "make test" grows.
+const slowSeconds = 20
 
 func newPkg(name string) *pkg {
 	return &pkg{name: name, output: map[string]*strings.Builder{}, result: map[string]string{}, first: map[string]string{}}
@@ -37,6 +41,9 @@ func (p *pkg) take(e event) (last bool) {
 			p.order = append(p.order, e.Test)
 		}
 		p.result[e.Test] = e.Action
+		if e.Elapsed >= slowSeconds && !strings.Contains(e.Test, "/") {
+			p.slow = append(p.slow, fmt.Sprintf("%s %.0fs", e.Test, e.Elapsed))
+		}
 	}
 	return false
 }
@@ -68,6 +75,9 @@ func (p *pkg) count(t *tally, stage string, end event, build map[string]*strings
 		fmt.Printf("FAIL  %s: %d passed, %d failed (%.1fs)\n", p.name, t.passed-passed, t.failed-failed, end.Elapsed)
 	case t.passed > passed:
 		fmt.Printf("ok    %s: %d passed (%.1fs)\n", p.name, t.passed-passed, end.Elapsed)
+	}
+	if len(p.slow) > 0 {
+		fmt.Printf("      slow: %s\n", strings.Join(p.slow, ", "))
 	}
 }
 

@@ -64,6 +64,9 @@ func (r *run) everything() {
 	lanes.Wait()
 	_ = freed.Close() // all cores are free
 	all.Wait()
+	if !isThorough {
+		fmt.Printf("\n%d expensive tests were left to \"make long JOB=thorough\".\n", len(thoroughUnits)+len(thoroughGuests)+len(thoroughNewer))
+	}
 }
 
 // named runs a stage, or the stages that a name stands for.

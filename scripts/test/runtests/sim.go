@@ -65,13 +65,18 @@ func simulate(t *tally) error {
 	return errors.Join(append(errs, sweep(t))...)
 }
 
-// sweepCases is the share of the sweep's single faults that takes about three minutes of one core. It is
-// a number and not a time, so that a busy machine checks no less. "make long JOB=sweep FAULTS=1" plays them all.
-const sweepCases = "4000"
+// sweepCases is the share of the sweep's single faults that is played. It is a number and not a time, so that a busy
+// machine checks no less. "make long JOB=sweep FAULTS=1" plays them all.
+func sweepCases() string {
+	if isThorough {
+		return "4000"
+	}
+	return "1000"
+}
 
 func sweep(t *tally) error {
 	return t.goTest("sweep", lowPriority("go", "test", "-json", "-vet=off", "-count=1", "-timeout", hungLowPriority,
-		"-run", "^TestSweep$", "./replication/sim", "-sweep.cases", sweepCases))
+		"-run", "^TestSweep$", "./replication/sim", "-sweep.cases", sweepCases()))
 }
 
 // readLives counts what the simulator says: "seed N FAILED: ...", "never hit: ...", and in

@@ -26,6 +26,7 @@ var pure = folders("replication/(actlog|bitmap|internal/.*|md|md/.*|sim|sim/.*|s
 // which scripts/check guards, and the others have no more than one. What the e2e folders,
 // scripts/test/native, scripts/bench and scripts/test/shake test are programs of their own, without the race detector.
 var oneGoroutine = folders("replication", "cmd/urbdmeta", "cmd/urbdadm/internal/adm", "control/internal/option",
+	"internal/(backup/folder|health|notify/news|provision/reshape)", "scripts/test/runtests",
 	".*/e2e", "scripts/(bench|test/native(/.*)?|dist/packages|test/shake)")
 
 // slow are packages whose tests take long. They begin first, in this order, so that none of
@@ -86,24 +87,24 @@ func (t *tally) testPackages(stage string, c *exec.Cmd, want func(string) bool) 
 
 // unitWaiting, unitPure and race together run the tests of all packages, each once.
 func unitWaiting(t *tally) error {
-	return t.testPackages("unit", command("go", "test", uncached, "-timeout", hung), isWaiting)
+	return t.testPackages("unit", command("go", "test", uncached, "-timeout", hung, leftOut(thoroughUnits)), isWaiting)
 }
 
 // unitPure leaves the sweep to the stage sim, whose cases begin with the same ones. Its priority is a little above that
 // stage's: the tests of replication/sim use only one core, and would otherwise be left to run alone at the end.
 func unitPure(t *tally) error {
-	c := command("nice", "-n", "14", "go", "test", uncached, "-timeout", hungLowPriority, "-skip", "^TestSweep$")
+	c := command("nice", "-n", "14", "go", "test", uncached, "-timeout", hungLowPriority, leftOut(thoroughUnits, "TestSweep"))
 	return t.testPackages("unit", rarelyCollecting(c), pure.MatchString)
 }
 
 // csi runs the tests of the driver for Kubernetes, which is a module of its own.
 func csi(t *tally) error {
-	return t.goTest("csi", goModule{dir: "cmd/urbd-csi"}.in(command("go", "test", uncached, "-timeout", hung, "-json", "-vet=off", "./...")))
+	return t.goTest("csi", goModule{dir: "cmd/urbd-csi"}.in(command("go", "test", uncached, "-timeout", hung, "-json", "-vet=off", leftOut(thoroughUnits), "./...")))
 }
 
 // race is the one build with cgo: the race detector's runtime is C.
 func race(t *tally) error {
-	c := command("go", "test", "-race", uncached, "-timeout", hung)
+	c := command("go", "test", "-race", uncached, "-timeout", hung, leftOut(thoroughUnits))
 	c.Env = append(c.Env, "CGO_ENABLED=1")
 	return t.testPackages("race", c, mayRace)
 }
