@@ -20,6 +20,10 @@ import (
 //
 // A question holds no range. So each node looks for a write under way when it sends or takes the answer, and the copy
 // counts only if neither finds one.
+//
+// A copy counts only if it has every answered write of its block. That is known in one of two ways, and both nodes have to
+// know it in the same way: the block is clean between the disks (cleanCopies), or it is unchanged since they parted
+// (copiesOfTarget).
 
 const (
 	// questionPatience is for how long a read waits for one answer. A peer is not asked again until its late answer has come.
@@ -37,15 +41,21 @@ type question struct {
 	serial  uint32
 	until   int64
 	isEnded bool // The shell has its Answer.
+
+	isByParting bool // Some of its blocks are not clean, so all of them have to be unchanged since the parting.
 }
 
 // Prospect says who can be asked next about blocks in doubt. Disks in sync come first.
 func (c *Core) Prospect(vol uint16, doubt look.Doubt) (next look.Prospect) {
 	d := c.device(vol)
-	if d == nil || d.disk != state.UpToDate {
+	if d == nil || d.disk != state.UpToDate && d.disk != state.Inconsistent {
 		return next
 	}
-	next.Final = doubt.Blocks
+	var outside uint64
+	if d.disk == state.UpToDate { // An Inconsistent disk learns nothing on its own word.
+		next.Final = doubt.Blocks
+		outside = doubt.Blocks &^ d.blocksWhere(doubt.First, doubt.Blocks, func(unit.Bit) bool { return true })
+	}
 	for _, p := range d.peerDevices() {
 		if p == nil || p.client() {
 			continue
@@ -57,13 +67,13 @@ func (c *Core) Prospect(vol uint16, doubt look.Doubt) (next look.Prospect) {
 		if nodes.Set(doubt.Asked)&p.conn.node() != 0 || !p.takesQuestions() {
 			continue
 		}
-		if counts := p.copiesInSync(doubt); counts != 0 && (next.Counts == 0 || next.IsTarget) {
+		if counts := p.cleanCopies(doubt); counts != 0 && !p.repl.IsSource() && (next.Counts == 0 || next.IsTarget) {
 			next.Node, next.Counts, next.IsTarget = p.conn.peer, counts, false
-		} else if counts := p.copiesOfTarget(doubt); counts != 0 && next.Counts == 0 {
+		} else if counts |= p.copiesOfTarget(doubt); counts != 0 && next.Counts == 0 {
 			next.Node, next.Counts, next.IsTarget = p.conn.peer, counts, true
 		}
 	}
-	next.Final |= doubt.Blocks &^ d.blocksWhere(doubt.First, doubt.Blocks, func(unit.Bit) bool { return true })
+	next.Final |= outside
 	return next
 }
 
@@ -90,12 +100,32 @@ func (p *PeerDevice) takesQuestions() bool {
 	return p.conn.usable() && p.conn.answersQuestions() && !p.knowsRemoval && !slices.ContainsFunc(p.dev.c.questions, isLate)
 }
 
-// copiesInSync returns the blocks of a doubt that the peer's disk has to have just as ours does.
-func (p *PeerDevice) copiesInSync(doubt look.Doubt) uint64 {
-	if !p.isInSync() || !p.isGoodCopy() {
+// cleanCopies returns the blocks of a doubt that the peer's disk has to have just as ours does. The target of a resync asks
+// only about blocks that it would serve.
+func (p *PeerDevice) cleanCopies(doubt look.Doubt) uint64 {
+	isInSync := p.isInSync() && p.isGoodCopy()
+	if !isInSync && !p.resyncKnowsAllDifferences() {
 		return 0
 	}
-	return p.dev.blocksWhere(doubt.First, doubt.Blocks, func(bit unit.Bit) bool { return !p.isOwed(bit) })
+	return p.dev.blocksWhere(doubt.First, doubt.Blocks, func(bit unit.Bit) bool {
+		return !p.isOwed(bit) && p.dev.mayReadLocal(bit.Sector(), (bit+1).Sector())
+	})
+}
+
+// resyncKnowsAllDifferences reports whether a resync with the peer runs, and the disks are equal wherever neither node has a
+// bit. The resync itself relies on that, because the target becomes UpToDate with those blocks as they are. A write of a
+// third node is marked only some time after it has missed a disk, so no third node may be writing.
+func (p *PeerDevice) resyncKnowsAllDifferences() bool {
+	if !p.repl.Syncing() || p.slot < 0 {
+		return false
+	}
+	d := p.dev
+	source, target := d.disk, p.disk
+	if p.repl.IsTarget() {
+		source, target = target, source
+	}
+	thirdWriters := (d.scene().primaries | d.place.writers) &^ (d.c.self() | p.conn.node())
+	return source == state.UpToDate && target == state.Inconsistent && thirdWriters == 0
 }
 
 // copiesOfTarget returns the blocks of a doubt of which the target of our resync has a copy that may take the place of ours.
@@ -126,21 +156,24 @@ func (q *question) span() look.Span {
 func (q *question) stillCounts() bool {
 	p, doubt := q.p, look.Doubt{First: q.First, Blocks: q.Counts}
 	switch {
-	case q.session.HasEnded() || !p.conn.usable() || p.dev.store != q.store || p.dev.disk != state.UpToDate:
+	case q.session.HasEnded() || !p.conn.usable() || p.dev.store != q.store:
 		return false
 	case q.WantsData && bits.OnesCount64(uint64(p.dev.scene().primaries)) > 1:
 		return false // A write that has lost a conflict is on one disk until it is repeated, so a difference proves nothing.
-	case q.IsTarget:
+	case q.isByParting:
 		return p.copiesOfTarget(doubt) == q.Counts
 	}
-	return p.copiesInSync(doubt) == q.Counts
+	return p.cleanCopies(doubt) == q.Counts
 }
 
+// onQuestion sends a question. If its blocks count for different reasons it gets an empty answer, and the shell then asks
+// about each block alone.
 func (c *Core) onQuestion(ev *Event) {
 	d, n := c.device(ev.Vol), c.connOf(ev.Question.Node)
 	q := &question{Question: *ev.Question, until: c.now + questionPatience}
 	if d != nil && n != nil && n.usable() {
 		q.p, q.session, q.store = d.peers[n.idx], n.session, d.store
+		q.isByParting = q.IsTarget && q.p != nil && q.p.cleanCopies(look.Doubt{First: q.First, Blocks: q.Counts}) != q.Counts
 	}
 	if q.p == nil || !q.stillCounts() {
 		c.out.Answers = append(c.out.Answers, Answer{ev.Vol, look.Answer{ID: q.ID}})
@@ -152,8 +185,8 @@ func (c *Core) onQuestion(ev *Event) {
 	if q.WantsData {
 		flags = lookFlags(look.AskData)
 	}
-	if q.IsTarget {
-		flags |= lookOfSource
+	if q.isByParting {
+		flags |= lookByParting
 	}
 	k := &q.p.sendOn(wire.Data, wire.PLook).Packet
 	k.Sector, k.Size, k.BlockID, k.Flags = s.From, uint32((s.End - s.From).Bytes()), idOfLooks|idOfQuestions|uint64(q.serial), uint32(flags)
@@ -165,10 +198,11 @@ func (r *peerReq) mayAnswerQuestion() bool {
 	switch {
 	case d.disk < state.Inconsistent || d.isBeingWritten(look.Span(r.span())):
 		return false
-	case r.flags&lookOfSource != 0:
+	case r.flags&lookByParting != 0:
 		return r.isUnchangedSinceParting()
 	}
-	return d.disk == state.UpToDate && (p.slot < 0 || p.marks().Count(unit.Outward(r.sector, r.sectors())) == 0)
+	hasCleanBlocks := d.disk == state.UpToDate || p.resyncKnowsAllDifferences()
+	return hasCleanBlocks && (p.slot < 0 || p.marks().Count(unit.Outward(r.sector, r.sectors())) == 0)
 }
 
 // onAnswer takes the P_LOOK_REPLY or the P_DATA_REPLY to a question.

@@ -41,8 +41,8 @@ func (p *PeerDevice) followParting(m *peerDeviceChange) {
 	switch {
 	case m.disk <= state.Failed && m.disk != state.Attaching, m.wasDisk == state.Inconsistent && m.disk > state.Inconsistent:
 		d.parting.End()
-	case wasInSync && m.is.Repl < state.Established && m.disk > state.Inconsistent && !d.c.inUse():
-		d.part(p.conn.node(), p.conn.node().If(m.wasConn.Role == state.Primary && d.scene().primaries&^p.conn.node() == 0))
+	case wasInSync && m.is.Repl < state.Established && m.disk > state.Inconsistent:
+		p.partAtLoss(m.wasConn.Role == state.Primary)
 	}
 	switch {
 	case m.is.Repl < state.Established || !m.is.Disk.HasData() || m.disk <= state.Negotiating:
@@ -52,12 +52,37 @@ func (p *PeerDevice) followParting(m *peerDeviceChange) {
 	}
 }
 
+// partAtLoss begins the parting from a peer that was in sync.
+//
+// The peer may lack some of our own writes, which may be answered all the same. Such a write is in the transfer log until the
+// peer has reported it stable, so all writes in that log count as changes. A write that the peer has refused may have left only
+// a bit, and two Primaries may each have writes that the other lacks. A Primary begins no parting in those two cases.
+func (p *PeerDevice) partAtLoss(wasPrimary bool) {
+	d, peer := p.dev, p.conn.node()
+	if d.c.inUse() && (wasPrimary || p.weight() > 0) {
+		return
+	}
+	d.part(peer, peer.If(wasPrimary && d.scene().primaries&^peer == 0))
+	d.parting.LostAsPrimary |= peer.If(d.c.inUse())
+	change := func(from, n unit.Sector) { d.parting.Change(unit.Outward(from, n)) }
+	d.c.tl.walk(func(r *Request) bool {
+		if r.dev == d && r.isWrite() {
+			change(r.sector, r.sectors())
+		}
+		if r.dev == d && r.folded != nil {
+			r.folded.blocks.Each(change)
+		}
+		return true
+	})
+}
+
 // compareAtParting judges a disk that has just come into reach. A disk that may have lost its cache lacks writes which were not
-// flushed. That is harmless only if their applications have died: with our cache too, or with the peer's.
+// flushed. That is harmless only if we know those writes, or if their applications have died: with our cache too, or with the
+// peer's.
 func (p *PeerDevice) compareAtParting() likeness {
 	ours := p.dev.parting.Moment
 	said, isHeard := p.dev.lineage.Heard(int(p.conn.peer))
-	lacksWrites := p.cacheInDoubt && ours.HasCache && ours.Writer != p.conn.node()
+	lacksWrites := p.cacheInDoubt && ours.HasCache && (ours.Writer|p.dev.parting.LostAsPrimary)&p.conn.node() == 0
 	// Our bits count from an older generation if the peer has got the name of ours without its data, as at the start of a resync.
 	wasBehind := p.gen().Bitmap != 0 && plainGen(p.gen().Bitmap) != ours.Generation
 	if isHeard && p.dev.parting.IsKnown() && plainGen(said.Current) == ours.Generation && said.Flags&uuid.FlagInconsistent == 0 && !lacksWrites && !wasBehind {

@@ -16,12 +16,12 @@ import (
 type lookFlags uint32
 
 const (
-	lookKindMask = 0xff
-	lookIsTest   = 1 << 8 // The disk is given up if it cannot read the range.
-	lookMustRead = 1 << 9 // See look.Request.MustRead.
-	lookAsIs     = 1 << 10
-	lookLearns   = 1 << 11
-	lookOfSource = 1 << 12 // A question comes from the source of our resync.
+	lookKindMask  = 0xff
+	lookIsTest    = 1 << 8 // The disk is given up if it cannot read the range.
+	lookMustRead  = 1 << 9 // See look.Request.MustRead.
+	lookAsIs      = 1 << 10
+	lookLearns    = 1 << 11
+	lookByParting = 1 << 12 // The source of our resync asks about blocks that are unchanged since the disks parted.
 )
 
 func (f lookFlags) kind() look.Kind { return look.Kind(f & lookKindMask) }

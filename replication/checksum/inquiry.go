@@ -17,6 +17,8 @@ import (
 //	fits its sum, or our hint      we take its sum, so ours is rot   we take its data
 //	is any other                   the block is disputed             ours stays
 //
+// The source of our own resync counts as in sync for the blocks about which it is asked.
+//
 // Taking the sum leaves the mend to those who save the loser and tell the administrator. That would be a false alarm beside
 // a target, whose copy may differ by a write that was never answered.
 //

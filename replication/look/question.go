@@ -22,8 +22,8 @@ type Prospect struct {
 	Counts uint64 // The copies of Node count for these blocks. If there are none, nobody is left to ask.
 	Final  uint64 // No other disk can ever have a better copy of these blocks.
 
-	// IsTarget is false if the disk of Node is in sync, so that a difference is damage. Otherwise Node is the target of our
-	// resync and has every answered write, so that its copy may be as right as ours.
+	// IsTarget is false if the disk of Node is in sync or is our resync source, so that a difference is damage. Otherwise Node
+	// is the target of our resync and has every answered write, so that its copy may be as right as ours.
 	IsTarget bool
 
 	OutlastsCrash bool // Some disk is in sync, and has every answered write. So its copies would count after our crash too.

@@ -38,6 +38,9 @@ type Parting struct {
 	HasMetWriter bool
 	// IsOfAttach says that the parting has begun at an attach. No other disk had the stamp of ours then.
 	IsOfAttach bool
+	// LostAsPrimary has the nodes that the disk's node has lost while it ran the applications. Each write that they had not made
+	// stable counts as a change, so their caches do not matter.
+	LostAsPrimary nodes.Set
 
 	apart   nodes.Set
 	changed map[unit.Bit]*[extentBits / 64]uint64
@@ -49,6 +52,7 @@ func (p *Parting) Begin(from nodes.Set, m Moment) {
 		*p = Parting{Moment: m}
 	}
 	p.apart |= from
+	p.LostAsPrimary &^= from
 	p.HasCache, p.Writer = p.HasCache || m.HasCache, m.Writer
 }
 

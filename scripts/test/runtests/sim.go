@@ -20,10 +20,10 @@ const (
 	aimedDigest    = "bc95ee43e209a633"
 	v08Digest      = "69a9eea6082a5cb4"
 	sickDigest     = "b708b5f8d2e126e9"
-	rotDigest      = "1b86f63ff66068ed"
+	rotDigest      = "9ba944400ac1fdca"
 	kernelsDigest  = "1ed63badb7c7c852"
-	sumsDigest     = "3693dbc2f8dcc469"
-	pairSumsDigest = "1616f33078bf03c7"
+	sumsDigest     = "2f1b36662ca6f536"
+	pairSumsDigest = "4e1b32bea4613eae"
 	defaultsDigest = "f5230ece444f039b"
 )
 

@@ -1,0 +1,194 @@
+package sim
+
+import (
+	"testing"
+
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/unit"
+)
+
+// These scenarios have a block in doubt while a resync runs between disks that parted when one of them was in use.
+
+// roomElsewhere makes room for writes from otherExtent on. A crash after those does not mark the block in doubt.
+func roomElsewhere(s *stage) { s.Conf.Sectors = (otherExtent + 200) * unit.SectorsPerBit }
+
+// playApart plays a story after the block in doubt has been written, and has left the activity logs of A and B.
+func playApart(t *testing.T, story func(*stage), setups ...setup) {
+	playInDoubt(t, func(s *stage) {
+		s.secondary(nA)
+		s.Run(pagesAreKept)
+		for _, n := range []int{nA, nB} {
+			s.do(n, detaching)
+			s.attachAll()
+			s.isWhole()
+		}
+		s.primary(nA)
+		s.write(nA, otherExtent, 1) // Its flush makes the pages stable.
+		story(s)
+	}, append(setups, roomElsewhere, slowly)...)
+}
+
+// hasThirdDisk reports whether C has a disk.
+func (s *stage) hasThirdDisk() bool { return len(s.Nodes) > 2 && !s.client(s.Nodes[nC]) }
+
+// rotsInDoubt lets the block rot without a checksum on the disk of n, and on a third disk, which then has nothing to say.
+func (s *stage) rotsInDoubt(n int) {
+	if s.hasThirdDisk() {
+		s.vol(nC).sums.forget(inDoubt)
+	}
+	s.vol(n).sums.forget(inDoubt)
+	s.rots(n)
+}
+
+// readsDuringResync reads the block in doubt on A while a resync runs between A and B.
+func (s *stage) readsDuringResync() {
+	isRunning := func() bool { return s.peer(nA, nB).Repl.Syncing() && s.peer(nB, nA).Repl.Syncing() }
+	s.await("a resync", isRunning)
+	s.ends(s.submit(nA, replication.OpRead, inDoubt), 0)
+	s.expect(isRunning(), "the resync has ended too early")
+	s.expect(s.Cover[rotGetsPast] == 0, "rot is served")
+}
+
+func TestPrimaryAsksItsTargetAboutACleanBlock(t *testing.T) {
+	goesOnAlone := func(s *stage) {
+		s.isolate(s.Nodes[nB])
+		s.write(nA, otherExtent, 100)
+	}
+	for name, story := range map[string]func(*stage){
+		"the peer leaves after the crash": func(s *stage) {
+			s.replaceEngine(s.Nodes[nA])
+			s.resumesBesidePeer()
+			s.isWhole()
+			s.write(nA, otherExtent, 1)
+			goesOnAlone(s)
+		},
+		"the peer leaves before the crash": func(s *stage) {
+			goesOnAlone(s)
+			s.secondary(nA)
+			s.kill(nA)
+			s.start(nA)
+			s.Run(30 * Second) // A resync with C ends meanwhile.
+			s.do(nA, byForce)
+		},
+		"all lose power while the peer is away": func(s *stage) {
+			goesOnAlone(s)
+			s.powerOffAll()
+			s.startAll()
+			s.Run(30 * Second) // A resync with C ends meanwhile.
+			s.do(nA, byForce)
+		},
+		"the peer loses power": func(s *stage) {
+			s.powerOff(nB)
+			s.write(nA, otherExtent, 100)
+			s.isolate(s.Nodes[nB])
+			s.start(nB)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			playApart(t, func(s *stage) {
+				story(s)
+				s.rotsInDoubt(nA)
+				s.link(nA, nB).Heal() // So A is the source, and not C.
+				s.readsDuringResync()
+				s.healAll()
+				s.hasNoRot()
+			})
+		})
+	}
+}
+
+func TestPrimaryAsksItsTargetAfterAResize(t *testing.T) {
+	play(t, 2, func(s *stage) {
+		s.primary(nA)
+		s.write(nA, inDoubt, 1)
+		s.resize(nA, 2*allSectors, false)
+		s.await("a resync", func() bool { return s.peer(nB, nA).Repl.Syncing() })
+		s.rotsInDoubt(nA)
+		s.readsDuringResync()
+		s.hasNoRot()
+	}, roomy, slowly, allKeepSums)
+}
+
+// A Primary that is the target of a resync reads its clean blocks from its own disk.
+func TestPrimaryAsksItsSourceAboutACleanBlock(t *testing.T) {
+	playApart(t, func(s *stage) {
+		s.secondary(nA)
+		s.isolate(s.Nodes[nA])
+		s.Run(30 * Second)
+		s.use(nB, otherExtent, 200)
+		s.link(nA, nB).Heal()
+		s.syncs(nB, nA)
+		s.primary(nA)
+		s.vol(nA).sums.forget(inDoubt)
+		s.rots(nA)
+		s.readsDuringResync()
+		s.healAll()
+		s.hasNoRot()
+	})
+}
+
+// The crash of B marks the extents of its activity log, so the block is owed although both disks have its last write.
+func TestResyncOfACrashedSecondarySpreadsNoRot(t *testing.T) {
+	for _, losesPower := range []bool{false, true} {
+		play(t, 3, func(s *stage) {
+			s.primary(nA)
+			s.write(nA, inDoubt, 1)
+			s.Run(pagesAreKept)
+			s.write(nA, inDoubt+1, 1)
+			s.Nodes[nB].Kill(losesPower)
+			s.write(nA, inDoubt+2, 1)
+			s.rotsInDoubt(nA)
+			s.start(nB)
+			s.hasNoRot()
+			s.expect(s.Cover[copyIsTaken] == 1, "the copy of B is not taken")
+		}, majority, clients(nC), allKeepSums)
+	}
+}
+
+// writesIntoLostCache writes the block in doubt and then so many others. B loses them all with its cache.
+func (s *stage) writesIntoLostCache(others int) {
+	for b := range 1 + others {
+		write := s.submit(nA, replication.OpWrite, inDoubt+b)
+		for !write.Done {
+			s.Run(100e3)
+		}
+	}
+	s.vol(nB).disk.cache = nil
+	s.powerOff(nB)
+	s.Run(Second)
+}
+
+// B lacks a write that A began before they parted. Its older copy fits its checksum, and the copy of A has none.
+func TestOlderCopyLosesToAWriteFromBeforeTheParting(t *testing.T) {
+	for name, loseWrite := range map[string]func(*stage){
+		"the write is lost with the connection": func(s *stage) {
+			s.link(nA, nB).Cut()
+			s.ends(s.submit(nA, replication.OpWrite, inDoubt), 0)
+		},
+		"the write is lost with the cache of B": func(s *stage) { s.writesIntoLostCache(0) },
+		"the write is folded, and then lost":    func(s *stage) { s.writesIntoLostCache(300) },
+		"the disk of B refuses the write": func(s *stage) {
+			s.vol(nB).disk.WriteErrors = 1
+			write := s.submit(nA, replication.OpWrite, inDoubt)
+			s.until("n0 <- n1 P_NEG_ACK", func() { s.link(nA, nB).Cut(); s.link(nA, nB).Reset() })
+			s.ends(write, 0)
+			s.vol(nB).disk.WriteErrors = 0
+			s.Run(Second)
+			s.attachAll()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			playInDoubt(t, func(s *stage) {
+				s.Run(pagesAreKept)
+				s.write(nA, inDoubt+1, 1) // Its flush makes the pages stable.
+				loseWrite(s)
+				s.vol(nA).sums.forget(inDoubt)
+				s.healAll()
+				s.restartAll()
+				s.isWhole()
+				s.ends(s.submit(nA, replication.OpRead, inDoubt), 0)
+				s.expect(s.Cover[copyIsTaken] == 0, "the older copy has won")
+			}, volatile)
+		})
+	}
+}
