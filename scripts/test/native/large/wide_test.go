@@ -33,6 +33,9 @@ type survey struct {
 
 type times struct{ wall, cpu time.Duration }
 
+func fullDisk(mibs int) (diskMB int) { return mibs + 8 }
+func thinDisk(gibs int) (diskMB int) { return gibs << 10 }
+
 func BenchmarkWide(b *testing.B) {
 	native.NeedCell(b)
 	for _, part := range []struct {
@@ -41,8 +44,12 @@ func BenchmarkWide(b *testing.B) {
 		diskMB     func(size int) int
 		play       func(s *survey, size int)
 	}{
-		{"Full", "MiB of data", *usualMiB, func(mibs int) int { return mibs + 8 }, (*survey).fullVolume},
-		{"Thin", "GiB without data", 100, func(gibs int) int { return gibs << 10 }, (*survey).thinVolume},
+		{"Full", "MiB of data", *usualMiB, fullDisk, (*survey).fullVolume},
+		{"Thin", "GiB without data", 100, thinDisk, (*survey).thinVolume},
+		{"Undo", "MiB of data", *usualMiB, fullDisk, (*survey).undoInAFolder},
+		{"S3", "MiB of data", *usualMiB, fullDisk, (*survey).undoInS3},
+		{"Life", "MiB of data", *usualMiB, fullDisk, func(s *survey, mibs int) { s.growAndCrash(fullDisk(mibs), mibs) }},
+		{"Sparse", "GiB, little data", 100, thinDisk, func(s *survey, gibs int) { s.growAndCrash(thinDisk(gibs), *usualMiB) }},
 		{"Resources", "resources", 10, func(int) int { return 64 }, (*survey).manyResources},
 		{"States", "states in a folder", 10, func(int) int { return 64 }, (*survey).manyStates},
 	} {
@@ -126,9 +133,7 @@ const (
 
 func (s *survey) fullVolume(mibs int) {
 	alpha, beta := s.alpha, s.beta
-	s.time("(openssl makes the data)", alpha, fmt.Sprintf("openssl enc -aes-128-ctr -K 0 -iv 0 </dev/zero 2>/dev/null | head -c %dM >/srv/data", mibs))
-	s.time("init, wait-sync", alpha, "urbdadm init demo "+onThree+"; urbdadm wait-sync demo")
-	s.time("NBD: nbdcopy writes", alpha, "nbdcopy --flush /srv/data "+socketURI)
+	s.fill(mibs)
 	s.time("NBD: nbdcopy reads", alpha, "nbdcopy "+socketURI+" null:")
 	s.time("(dd and openssl on one disk)", alpha, "dd if=/dev/sdb bs=1M iflag=direct status=none | openssl sha256")
 	s.time("verify", alpha, "urbdadm verify --wait demo")
@@ -136,7 +141,7 @@ func (s *survey) fullVolume(mibs int) {
 	s.time("view: nbdcopy reads", beta, `urbdadm view demo -- sh -c 'nbdcopy "$URBD_VIEW" null:'`)
 	s.time("backup, first", beta, toFolder+" --keep-last 1")
 	s.time("backup, no change", beta, toFolder)
-	s.time("NBD: 1 % in writes of 4 KiB", alpha, fmt.Sprintf("qemu-img bench -w -f raw -d 8 -s 4k -S 400k --pattern 7 -c %d %s", mibs*1024/400, socketURI))
+	s.time("NBD: 1 % in writes of 4 KiB", alpha, change(mibs, 7))
 	s.time("backup of those", beta, toFolder)
 	s.time("backup --check", beta, "urbdadm backup --check /srv/backup")
 	s.time("view --from: nbdcopy reads", beta, `urbdadm view --from /srv/backup -- sh -c 'nbdcopy "$URBD_VIEW" null:'`)
