@@ -139,7 +139,7 @@ func CheckRuns(runs []Run, from, to int64) error {
 type Batch struct {
 	Runs   []Run
 	Data   []byte // It has the blocks of the runs with data, one behind the other.
-	Hashes []Hash // There is one for each block in Data.
+	Hashes []Hash // There is one for each block in Data. It may be nil in a batch for a restore, which needs none.
 }
 
 // End is the block behind the batch, which must not be empty.
@@ -153,7 +153,11 @@ func (b *Batch) Each(do func(r Run, data []byte, hashes []Hash) error) error {
 		if r.IsZero {
 			end = at
 		}
-		if err := do(r, b.Data[at*Size:end*Size], b.Hashes[at:end]); err != nil {
+		var hashes []Hash
+		if b.Hashes != nil {
+			hashes = b.Hashes[at:end]
+		}
+		if err := do(r, b.Data[at*Size:end*Size], hashes); err != nil {
 			return err
 		}
 		at = end

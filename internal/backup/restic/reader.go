@@ -36,11 +36,10 @@ type pieceID struct {
 // A fetch is a piece that is on its way, or has arrived.
 type fetch struct {
 	pieceID
-	done chan struct{} // It is closed when the rest is set.
-	data []byte
-	err  error
-
-	isChecked bool // It belongs to the Reader.
+	done   chan struct{} // It is closed when the rest is set.
+	data   []byte
+	digest [sha256.Size]byte // The fetch computes it, so that several cores share that work.
+	err    error
 }
 
 // fetchesOf returns how many pieces of a volume are kept in memory, and how many of those are fetched before they are needed.
@@ -110,7 +109,9 @@ func (r *Reader) start(id pieceID) *fetch {
 	r.fetches = append(r.fetches, f)
 	r.running.Go(func() {
 		defer close(f.done)
-		f.err = r.mount.readFile(id.volume.path(id.index), f.data)
+		if f.err = r.mount.readFile(id.volume.path(id.index), f.data); f.err == nil {
+			f.digest = sha256.Sum256(f.data)
+		}
 	})
 	return f
 }
@@ -139,12 +140,12 @@ func (r *Reader) piece(ctx context.Context, id pieceID, next []int64) (_ []byte,
 		}
 		r.mount.close()
 		r.running.Wait()
-		r.mount, r.fetches = nil, []*fetch{f}
+		r.mount, r.fetches, f.digest = nil, []*fetch{f}, sha256.Sum256(f.data)
 	}
-	if !f.isChecked && sha256.Sum256(f.data) != id.volume.entries[id.index].digest {
+	if f.digest != id.volume.entries[id.index].digest {
 		return nil, fmt.Errorf("%w: %s of %s does not fit its hash", folder.ErrDamaged, path, r.state.Name())
 	}
-	f.isChecked, r.isWhole[id] = true, true
+	r.isWhole[id] = true
 	return f.data, nil
 }
 
@@ -208,6 +209,7 @@ func (r *Reader) Read(ctx context.Context, volume int, take func(*block.Batch) e
 	return r.ReadRuns(ctx, volume, []block.Run{{Count: block.Count(p.Size)}}, take)
 }
 
+// ReadRuns gives batches without hashes. The digest of the piece has covered their blocks.
 func (r *Reader) ReadRuns(ctx context.Context, volume int, runs []block.Run, take func(*block.Batch) error) error {
 	p, err := r.volume(volume)
 	if err != nil {
@@ -221,7 +223,6 @@ func (r *Reader) ReadRuns(ctx context.Context, volume int, runs []block.Run, tak
 	var b block.Batch
 	flush := func() (err error) {
 		if len(b.Runs) > 0 {
-			b.Hash()
 			err = take(&b)
 		}
 		b.Runs, b.Data = b.Runs[:0], b.Data[:0]

@@ -9,6 +9,9 @@ import (
 	"path/filepath"
 	"runtime"
 	"testing"
+
+	"github.com/urbd/urbd/internal/backup/block"
+	"github.com/urbd/urbd/internal/backup/folder"
 )
 
 // A folder stands in for the mount.
@@ -42,5 +45,29 @@ func TestReaderReusesItsBuffers(t *testing.T) {
 	}
 	if runtime.ReadMemStats(&after); after.TotalAlloc-before.TotalAlloc > count*mib {
 		t.Errorf("it has allocated %d MiB", (after.TotalAlloc-before.TotalAlloc)/mib)
+	}
+}
+
+func TestReaderHandsOnOnlyPiecesThatFit(t *testing.T) {
+	good, dir := bytes.Repeat([]byte{1}, mib), t.TempDir()
+	p := &pieces{Size: 2 * mib, PieceSize: mib, entries: []entry{{1, sha256.Sum256(good)}, {1, sha256.Sum256(good)}}}
+	for index, data := range [][]byte{good, bytes.Repeat([]byte{2}, mib)} {
+		path := filepath.Join(dir, p.path(int64(index)))
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, data, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	root, err := os.Open(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer root.Close()
+	r := &Reader{state: &state{}, table: &table{Volumes: []*pieces{p}}, mount: &mount{root: root}, isWhole: map[pieceID]bool{}}
+	var got []byte
+	err = r.Read(t.Context(), 0, func(b *block.Batch) error {
+		return b.Each(func(_ block.Run, data []byte, _ []block.Hash) error { got = append(got, data...); return nil })
+	})
+	if !errors.Is(err, folder.ErrDamaged) || !bytes.Equal(got, good) {
+		t.Errorf("it has handed on %d bytes, and ended with %v", len(got), err)
 	}
 }

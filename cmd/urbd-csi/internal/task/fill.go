@@ -88,5 +88,5 @@ func (v viewSource) pass(buffer []byte, offset, length int64, take func(*block.B
 		return err
 	}
 	run := block.Run{First: offset / block.Size, Count: block.Count(length)}
-	return take(&block.Batch{Runs: []block.Run{run}, Data: buffer[:run.Count*block.Size], Hashes: make([]block.Hash, run.Count)}) // A restore looks at no hash.
+	return take(&block.Batch{Runs: []block.Run{run}, Data: buffer[:run.Count*block.Size]})
 }
