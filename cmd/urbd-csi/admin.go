@@ -73,6 +73,12 @@ func recoverCommand(flags *flag.FlagSet) func(context.Context) error {
 	})
 }
 
+func repairCommand(flags *flag.FlagSet) func(context.Context) error {
+	return adminCommand(flags, &controller.Options{}, func(ctx context.Context, c *controller.Controller) error {
+		return c.Repair(ctx, flags.Arg(0), os.Stdout)
+	})
+}
+
 func forgetCommand(flags *flag.FlagSet) func(context.Context) error {
 	yes := flags.Bool("yes", false, "Delete the states. Without it, nothing is changed.")
 	return adminCommand(flags, &controller.Options{}, func(ctx context.Context, c *controller.Controller) error {

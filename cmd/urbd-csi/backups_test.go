@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"flag"
 	"fmt"
 	"os"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
 	"github.com/prometheus/client_golang/prometheus"
+	"google.golang.org/grpc/codes"
 	core "k8s.io/api/core/v1"
 	"sigs.k8s.io/yaml"
 
@@ -302,6 +304,45 @@ func TestLongUnfinishedBackups(t *testing.T) {
 	if a := must(s.api.ReadArchive(t.Context(), c.id)); !a.Newest.IsZero() {
 		t.Errorf("the archive is %+v", a)
 	}
+}
+
+func TestLongRepair(t *testing.T) {
+	needLong(t)
+	s := newSite(t, time.Hour)
+	alpha := s.nodes[0]
+	c := s.newClaim("data", "", 8*mib).create()
+	c.startPod(alpha)
+	c.scribble(alpha, mib, "notrunc,fsync")
+	id := c.snapshot("first")
+	pack := strings.TrimSpace(alpha.Shell("ls -S " + s.dir + "/store/" + c.id + "/data/*/* | head -1"))
+	alpha.Shell(fmt.Sprintf("cp %s %s/saved; printf damage | dd of=%[1]s bs=1 seek=100 conv=notrunc status=none", pack, s.dir))
+	advice := "'urbd-csi repair " + c.id + "'"
+
+	t.Log("A claim from a damaged state fails with a final code, and no further snapshot builds on the damage.")
+	restored := s.newClaim("restored", "", 8*mib).from(id)
+	_, err := s.CreateVolume(t.Context(), restored.request)
+	expectCode(t, err, codes.DataLoss)
+	expectRefusal(t, "the claim", err, advice)
+	s.await("the refusal of the snapshot", func() error { // An agent may miss a question.
+		_, err := s.CreateSnapshot(context.WithValue(t.Context(), onlyOnce{}, true), c.snapshotRequest("second"))
+		if err == nil {
+			t.Fatal("a snapshot builds on the damage")
+		} else if !strings.Contains(err.Error(), advice) {
+			return err
+		}
+		return nil
+	})
+	expectRefusal(t, "a repair of what is not mended", s.running.Repair(t.Context(), c.id, t.Output()), "has found errors")
+
+	t.Log("The command ends the doubt when the repository is mended.")
+	check(t, os.Rename(s.dir+"/saved", pack))
+	var out strings.Builder
+	if check(t, s.running.Repair(t.Context(), c.id, &out)); !strings.Contains(out.String(), "\nwhole\t"+c.id+"@") {
+		t.Errorf("it says: %s", out.String())
+	}
+	c.snapshot("second")
+	restored.create().expectSum(alpha, mib, c.sum(alpha, mib))
+	s.expectNoSecrets()
 }
 
 var (

@@ -83,6 +83,7 @@ var commands = map[string]command{
 	"remove":     {declare: removeCommand, words: 1, failure: 1},
 	"backups":    {declare: backupsCommand, failure: 1},
 	"recover":    {declare: recoverCommand, words: 1, failure: 1},
+	"repair":     {declare: repairCommand, words: 1, failure: 1},
 	"forget":     {declare: forgetCommand, words: 1, failure: 1},
 	task.Command: {declare: taskCommand, failure: 1}, // The agent runs it.
 	"guard":      {declare: guardCommand},
@@ -99,7 +100,7 @@ func main() { os.Exit(run(os.Args[1:])) }
 
 func run(args []string) int {
 	if len(args) == 0 || commands[args[0]].declare == nil {
-		fmt.Fprintf(os.Stderr, "urbd-csi %s\nusage: urbd-csi {agent|controller|health|rescue NAMESPACE/CLAIM|leftovers|remove VOLUME|backups|recover {all|NAMESPACE[/CLAIM]|STATE}|forget VOLUME} [--help]\n", version)
+		fmt.Fprintf(os.Stderr, "urbd-csi %s\nusage: urbd-csi {agent|controller|health|rescue NAMESPACE/CLAIM|leftovers|remove VOLUME|backups|recover {all|NAMESPACE[/CLAIM]|STATE}|repair VOLUME|forget VOLUME} [--help]\n", version)
 		return exitUsage
 	}
 	c, flags := commands[args[0]], flag.NewFlagSet("urbd-csi "+args[0], flag.ExitOnError)

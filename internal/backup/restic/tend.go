@@ -23,6 +23,9 @@ const (
 	orphanAge = 24 * time.Hour
 )
 
+// RepairCommand is what errors advise for a repository in doubt. A program with another command for that replaces the words.
+const RepairCommand = "urbdadm backup RESOURCE --repair"
+
 // Do is folder.Do.
 func (r *Repository) Do(ctx context.Context, o folder.Order) (out folder.Outcome, _ error) {
 	c, err := r.readCatalog(ctx)
@@ -112,7 +115,7 @@ func (r *Repository) isLocked(ctx context.Context) (bool, error) {
 // Nothing is removed from a repository that is in doubt.
 func (r *Repository) tend(ctx context.Context, c *catalog, frees bool) error {
 	if c.damage != "" {
-		return fmt.Errorf("nothing is removed while the repository is in doubt: %s. Run 'urbdadm backup RESOURCE --repair'", c.damage)
+		return fmt.Errorf("nothing is removed while the repository is in doubt: %s. Run '%s'", c.damage, RepairCommand)
 	}
 	isDue := !frees && time.Since(c.Tended).Abs() >= tendPeriod
 	if isDue {
@@ -171,7 +174,7 @@ func (r *Repository) check(ctx context.Context, c *catalog, extent ...string) (e
 	if failed := r.addNote(ctx, c, damage, nil); failed != nil {
 		return fmt.Errorf("%w, which could not be noted: %w", err, failed)
 	}
-	return fmt.Errorf("%w: %w. Mend it as restic's manual says under Troubleshooting, and run 'urbdadm backup RESOURCE --repair'", folder.ErrDamaged, err)
+	return fmt.Errorf("%w: %w. Mend it as restic's manual says under Troubleshooting, and run '%s'", folder.ErrDamaged, err, RepairCommand)
 }
 
 // mend ends the doubt if the whole repository can be read.

@@ -79,7 +79,7 @@ func (w *Writer) Verify(context.Context, folder.Progress) error { return nil }
 func (w *Writer) Begin(ctx context.Context, q folder.Request, _ folder.Progress) (err error) {
 	c := w.catalog
 	if w.request = q; c.damage != "" && !q.Force {
-		return fmt.Errorf("%w: %s. A new state would share the damaged data. Mend the repository, and run 'urbdadm backup RESOURCE --repair'", folder.ErrDamaged, c.damage)
+		return fmt.Errorf("%w: %s. A new state would share the damaged data. Mend the repository, and run '%s'", folder.ErrDamaged, c.damage, RepairCommand)
 	}
 	// The catalog is from before the view. So a state that others overtake does not pass for newer than theirs.
 	if w.number = 1; c.newest() != nil {

@@ -151,12 +151,15 @@ func (a *Agent) store(ctx context.Context, t *task.Task, note func(task.Outcome)
 
 // fill takes the place of format for a volume that has a source.
 func (a *Agent) fill(ctx context.Context, t *task.Task, note func(task.Outcome)) task.Outcome {
-	return endedBy(a.writeFirst(ctx, t.Target, func() error {
-		if o := a.runTask(ctx, t, note); o.Failure != "" {
-			return errors.New(o.Failure)
+	var written task.Outcome
+	o := endedBy(a.writeFirst(ctx, t.Target, func() error {
+		if written = a.runTask(ctx, t, note); written.Failure != "" {
+			return errors.New(written.Failure)
 		}
 		return nil
 	}))
+	o.IsDamaged = written.IsDamaged
+	return o
 }
 
 // runTask runs the process of a task. note gets the news before its end.

@@ -193,10 +193,42 @@ func objectsOf(f finding) []object {
 	}
 }
 
-// Forget deletes all states of a volume that this cluster does not have.
-func (c *Controller) Forget(ctx context.Context, id string, isConfirmed bool, out io.Writer) error {
+func checkID(id string) error {
 	if !volume.IsID(id) {
 		return fmt.Errorf("%q is no volume of urbd. 'urbd-csi backups' has each volume before the @", id)
+	}
+	return nil
+}
+
+// Repair has restic read the whole repository of a volume, which takes states again if it has no error. It removes nothing.
+func (c *Controller) Repair(ctx context.Context, id string, out io.Writer) error {
+	if err := checkID(id); err != nil {
+		return err
+	}
+	a, err := c.cluster.ReadArchive(ctx, id)
+	if err != nil {
+		return err
+	}
+	c.survey("")
+	o, err := c.consult(ctx, task.Task{Kind: task.Mend, Volume: id}, a.Sender)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(out, "restic has read all of the repository of %s, and found no error. It takes snapshots and backups again.\n", id)
+	for _, s := range slices.Backward(o.States) {
+		verdict := "whole"
+		if s.IsDamaged {
+			verdict = "lost"
+		}
+		fmt.Fprintf(out, "%s\t%s\t%s\n", verdict, volume.Handle{Volume: id, Name: s.Name}, cmp.Or(strings.Join(s.Snapshots, ","), "-"))
+	}
+	return nil
+}
+
+// Forget deletes all states of a volume that this cluster does not have.
+func (c *Controller) Forget(ctx context.Context, id string, isConfirmed bool, out io.Writer) error {
+	if err := checkID(id); err != nil {
+		return err
 	}
 	a, v, err := c.loadArchive(ctx, id)
 	switch {

@@ -61,11 +61,23 @@ func (c *Controller) location(ctx context.Context) (task.Location, error) {
 
 // failureOf returns the error of a task that has ended.
 func failureOf(node string, o task.Outcome) error {
-	if o.Failure != "" {
-		return fmt.Errorf("%s: %s", node, o.Failure)
+	switch {
+	case o.Failure == "":
+		return nil
+	case o.IsDamaged:
+		return damage(node + ": " + o.Failure)
 	}
-	return nil
+	return fmt.Errorf("%s: %s", node, o.Failure)
 }
+
+// damage is the failure of a task on a damaged repository. Its code is final, so the provisioner stops asking when the claim
+// is deleted.
+type damage string
+
+func (d damage) Error() string { return string(d) }
+
+// GRPCStatus gives gRPC the code.
+func (d damage) GRPCStatus() *status.Status { return status.New(codes.DataLoss, string(d)) }
 
 // send gives a task to the agent of a node, and waits for the answer unless that node falls silent.
 func (c *Controller) send(ctx context.Context, node string, t task.Task) (task.Outcome, error) {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"time"
 
@@ -19,12 +20,7 @@ import (
 // remember that, because no pod gets a volume that is being created.
 func (r *run) fill(ctx context.Context) error {
 	if h, isState := volume.ParseHandle(r.Target.Source); isState {
-		from, err := r.place(h.Volume).Open(ctx, h.Name, io.Discard)
-		if err != nil {
-			return err
-		}
-		defer from.Close()
-		return r.write(ctx, from, from.State().Volumes[0].Size)
+		return r.restore(ctx, h)
 	}
 	frozen, err := view.Open(view.Options{Resource: r.Target.Source, Scratch: volume.Pool, Once: true})
 	if err != nil {
@@ -33,6 +29,23 @@ func (r *run) fill(ctx context.Context) error {
 	defer frozen.Close()
 	from := frozen.Volumes()[0]
 	return r.write(ctx, viewSource{from}, from.Size())
+}
+
+// restore puts the repository in doubt if the state is damaged, because each further snapshot would share the damaged data.
+func (r *run) restore(ctx context.Context, h volume.Handle) error {
+	place := r.place(h.Volume)
+	from, err := place.Open(ctx, h.Name, io.Discard)
+	if err != nil {
+		return err
+	}
+	defer from.Close()
+	if err = r.write(ctx, from, from.State().Volumes[0].Size); !errors.Is(err, folder.ErrDamaged) {
+		return err
+	}
+	if from.State().Damage == "" {
+		_ = place.Suspect(ctx, h.Name, io.Discard) // The keys may only read, and the user hears of the damage in any case.
+	}
+	return fmt.Errorf("%w. Take another state, or mend the repository and run '%s'", err, RepairCommand(h.Volume))
 }
 
 // openPatience is for udev, which has a device open for a moment after its promotion.

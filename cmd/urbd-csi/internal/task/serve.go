@@ -44,7 +44,7 @@ func Serve(ctx context.Context, in io.Reader, out io.Writer) error {
 	err := r.do(ctx)
 	r.tell(func(o *Outcome) {
 		if o.HasEnded = true; err != nil {
-			o.Failure, o.IsUnfit = r.explain(err), errors.Is(err, backup.ErrNotFit)
+			o.Failure, o.IsUnfit, o.IsDamaged = r.explain(err), errors.Is(err, backup.ErrNotFit), errors.Is(err, backup.ErrDamaged)
 		}
 	})
 	return nil
@@ -52,7 +52,7 @@ func Serve(ctx context.Context, in io.Reader, out io.Writer) error {
 
 func (r *run) do(ctx context.Context) error {
 	do, isKnown := map[Kind]func(context.Context) error{Store: r.store, Fill: r.fill, Look: r.look, List: r.list, Tidy: r.tidy, Empty: r.empty,
-		Entries: r.entries, Enter: r.enter, Strike: r.strike}[r.Kind]
+		Mend: r.mend, Entries: r.entries, Enter: r.enter, Strike: r.strike}[r.Kind]
 	if !isKnown {
 		return fmt.Errorf("this agent does not know the task %q. Wait for the end of the upgrade", r.Kind)
 	}
@@ -106,7 +106,7 @@ func (r *run) explain(err error) string {
 		}
 	}
 	slices.SortFunc(secrets, func(a, b string) int { return len(b) - len(a) }) // One may be a part of another.
-	text := err.Error()
+	text := strings.ReplaceAll(err.Error(), restic.RepairCommand, RepairCommand(r.Volume))
 	for _, secret := range secrets {
 		if secret != "" {
 			text = strings.ReplaceAll(text, secret, "SECRET")

@@ -78,7 +78,7 @@ func (r *run) store(ctx context.Context) error {
 }
 
 func stateOf(s folder.State) State {
-	return State{Name: s.Name(), Snapshots: s.Snapshots(), Time: s.Time, Bytes: s.Volumes[0].Size}
+	return State{Name: s.Name(), Snapshots: s.Snapshots(), Time: s.Time, Bytes: s.Volumes[0].Size, IsDamaged: s.Damage != ""}
 }
 
 // find returns nil if the store answers, and has no such state.
@@ -111,11 +111,24 @@ func (r *run) look(ctx context.Context) error {
 
 func (r *run) list(ctx context.Context) error {
 	l, err := r.place(r.Volume).Look(ctx, io.Discard)
+	r.tellStates(l)
+	return err
+}
+
+func (r *run) tellStates(l folder.Listing) {
 	r.tell(func(o *Outcome) {
 		for _, s := range l.States {
 			o.States = append(o.States, stateOf(s))
 		}
 	})
+}
+
+// RepairCommand returns the command that gives the task Mend for a volume.
+func RepairCommand(id string) string { return "urbd-csi repair " + id }
+
+func (r *run) mend(ctx context.Context) error {
+	out, err := r.place(r.Volume).Do(ctx, folder.Order{Task: folder.Repair}, nil, io.Discard)
+	r.tellStates(out.Listing)
 	return err
 }
 

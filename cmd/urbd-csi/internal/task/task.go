@@ -30,6 +30,7 @@ const (
 	List  Kind = "list"  // finds all states, without their descriptions
 	Tidy  Kind = "tidy"  // takes the names in Release from their states, and frees the room of all that Keep does not keep
 	Empty Kind = "empty" // removes all states, unless one is a snapshot whose name is not in Release
+	Mend  Kind = "mend"  // reads all of the repository, ends its doubt if that is whole, and finds all states
 
 	Entries Kind = "entries" // finds the volumes in the register
 	Enter   Kind = "enter"   // adds Volume to the register
@@ -82,6 +83,8 @@ type Outcome struct {
 	Failure  string `json:"failure,omitempty"`
 	IsUnfit  bool   `json:"unfit,omitempty"` // Another node may not fail.
 
+	IsDamaged bool `json:"damaged,omitempty"` // The repository is the cause, so a further try fails too.
+
 	Done  int64     `json:"done,omitempty"` // Both are in bytes.
 	Total int64     `json:"total,omitempty"`
 	Cut   time.Time `json:"cut,omitzero"` // The instant of the state that Store adds.
@@ -97,6 +100,7 @@ type State struct {
 	Snapshots []string  `json:"snapshots,omitempty"`
 	Time      time.Time `json:"time"`
 	Bytes     int64     `json:"bytes"` // A logical volume may have a little more than the size in the description.
+	IsDamaged bool      `json:"damaged,omitempty"`
 
 	Description Description `json:"description"`
 }
