@@ -131,7 +131,7 @@ func (c *Controller) work(term context.Context, id string, job func(context.Cont
 			trouble = strings.ReplaceAll(status.Convert(err).Message(), "\n", "; ")
 		}
 		err := c.editArchive(term, id, func(a *volume.Archive) error { a.Trouble = trouble; return nil })
-		if trouble == "" && err == nil {
+		if trouble == "" && err == nil || term.Err() != nil { // The end of a term is no setback, and the next term goes on at once.
 			release()
 			c.announceArchive()
 			return

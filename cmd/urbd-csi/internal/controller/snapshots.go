@@ -87,10 +87,13 @@ func (c *Controller) awaitCut(ctx, term context.Context, h volume.Handle) (volum
 			return *s, status.Errorf(codes.Internal, "the snapshot was cut, and could not be stored: %s. It never takes a later instant, so delete it and make another", s.Failure)
 		case !s.Cut.IsZero():
 			return *s, nil
+		case term.Err() != nil: // A job of this term would fail, and keep the next term from the archive.
+			return volume.Snapshot{}, errNotLeading
 		}
 		c.work(term, h.Volume, c.takeSnapshots)
 		select {
 		case <-changed:
+		case <-term.Done():
 		case <-time.After(5 * askPeriod):
 		case <-ctx.Done():
 			return volume.Snapshot{}, status.Error(codes.Aborted, "the snapshot waits for the store, or for an earlier snapshot or backup of its volume")
