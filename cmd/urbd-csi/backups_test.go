@@ -285,8 +285,8 @@ func TestLongUnfinishedBackups(t *testing.T) {
 	s.awaitNothingLeft()
 	s.expectEmptyStore()
 
-	t.Log("One that was stored, and has not reached the register, is listed.")
-	s.troubleStore(`case "$RESTIC_REPOSITORY" in */register) : >$dir/waiting; exit 1; esac`)
+	t.Log("One that was stored, and has failed only afterwards, is listed.")
+	s.troubleStore(`case "$RESTIC_REPOSITORY $*" in *urbd-state=*) : >$dir/stored;; */register\ *) [ ! -e $dir/stored ] || { : >$dir/waiting; exit 1; }; esac`)
 	check(t, os.Remove(s.dir+"/waiting"))
 	c = unbound("stored")
 	c.bind()

@@ -234,7 +234,10 @@ func (c *Controller) prepareSnapshot(ctx context.Context, a *volume.Archive, v *
 		return "", notFound(a.Volume)
 	}
 	w := c.survey(v.ID)
-	if sender, err = c.prepareStore(ctx, a, v, w, t); err != nil {
+	if sender, err = c.prepareStore(ctx, a, v, w, t); err == nil {
+		err = c.checkPassword(ctx, a, sender)
+	}
+	if err != nil {
 		return "", err
 	}
 	return sender, c.flush(ctx, v, w)
@@ -253,6 +256,15 @@ func (c *Controller) prepareStore(ctx context.Context, a *volume.Archive, v *vol
 	t.MayBegin = true
 	t.Location, err = c.location(ctx)
 	return sender, err
+}
+
+// checkPassword enters a volume in the register before a task may make its repository. restic would make that with any
+// password, and the register opens only with the one that all others have.
+func (c *Controller) checkPassword(ctx context.Context, a *volume.Archive, sender string) error {
+	if !a.Newest.IsZero() || slices.ContainsFunc(a.Snapshots, func(s volume.Snapshot) bool { return s.IsReady }) {
+		return nil
+	}
+	return c.changeRegister(ctx, task.Enter, a.Volume, sender)
 }
 
 func unreadable(id string) error {
@@ -296,6 +308,9 @@ func (c *Controller) backUp(ctx context.Context, a *volume.Archive, v *volume.Vo
 	if err == nil {
 		err = c.editArchive(ctx, v.ID, func(a *volume.Archive) error { a.Sender = sender; return nil })
 	}
+	if err == nil {
+		err = c.checkPassword(ctx, a, sender)
+	}
 	if err != nil {
 		return err
 	}
@@ -332,11 +347,8 @@ func (c *Controller) releaseSnapshots(ctx context.Context, a *volume.Archive, na
 // the archive does not know.
 func (c *Controller) closeArchive(ctx context.Context, a *volume.Archive, names []string) (err error) {
 	isEmpty, isDisposable := false, a.IsDisposable
-	if !isDisposable && a.Sender != "" && a.Newest.IsZero() { // The first backup has not ended, so the register may lack the repository.
+	if !isDisposable && a.Sender != "" && a.Newest.IsZero() { // The first backup has not ended, and may have stored no state.
 		found, err := c.look(ctx, volume.Handle{Volume: a.Volume}, a.Sender)
-		if found != nil {
-			err = c.changeRegister(ctx, task.Enter, a.Volume, a.Sender)
-		}
 		if isDisposable = found == nil; err != nil {
 			return err
 		}

@@ -170,7 +170,7 @@ func printObjects(out io.Writer, all ...object) error {
 }
 
 // objectsOf returns a snapshot that stands for a state, and the claim. The deletion of that snapshot takes its content
-// along, which could never be bound again. It leaves the state alone, because the handle has the state's own name.
+// along, which could never be bound again. The handle has the state's own name, so that deletion ends no other snapshot.
 func objectsOf(f finding) []object {
 	const group = "snapshot.storage.k8s.io"
 	d, sum := f.state.Description, sha256.Sum256([]byte(f.Handle.String()))

@@ -2,6 +2,7 @@ package controller
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/request"
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/task"
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
 )
 
@@ -101,11 +103,12 @@ func (c *Controller) awaitCut(ctx, term context.Context, h volume.Handle) (volum
 	}
 }
 
-// DeleteSnapshot notes the deletion, which is carried out when the store answers. A state of a repeated backup is left to its rule.
+// DeleteSnapshot notes the deletion, which is carried out when the store answers. A state that is named by its instant is left to
+// what else keeps it.
 func (s Service) DeleteSnapshot(ctx context.Context, q *csi.DeleteSnapshotRequest) (*csi.DeleteSnapshotResponse, error) {
 	h, isHandle := volume.ParseHandle(q.SnapshotId)
 	switch {
-	case !isHandle || !h.IsSnapshot():
+	case !isHandle:
 		return &csi.DeleteSnapshotResponse{}, request.Needs("snapshot id", q.SnapshotId)
 	case !s.IsLeader():
 		return nil, errNotLeading
@@ -113,10 +116,11 @@ func (s Service) DeleteSnapshot(ctx context.Context, q *csi.DeleteSnapshotReques
 		return nil, errNoLocation
 	}
 	return &csi.DeleteSnapshotResponse{}, request.Later(s.editArchive(ctx, h.Volume, func(a *volume.Archive) error {
-		if a.Snapshot(h.Name) == nil { // It may be that of another cluster.
-			a.Snapshots = append(a.Snapshots, volume.Snapshot{Name: h.Name, IsReady: true})
+		if known := a.Snapshot(h.Keeper()); known != nil {
+			known.IsDeleted = true
+		} else if h.IsSnapshot() { // It may be that of another cluster.
+			a.Snapshots = append(a.Snapshots, volume.Snapshot{Name: h.Name, IsReady: true, IsDeleted: true})
 		}
-		a.Snapshot(h.Name).IsDeleted = true
 		return nil
 	}))
 }
@@ -170,10 +174,30 @@ func (c *Controller) findSnapshots(ctx context.Context, id string) (all []*csi.S
 		return nil, nil
 	}
 	found, err := c.look(ctx, h)
-	if found == nil {
+	if found != nil && !h.IsSnapshot() && a.Version != "" { // Without an archive, this cluster removes no state of the volume.
+		err = c.keepState(ctx, h, a.Sender)
+	}
+	if found == nil || err != nil {
 		return nil, err
 	}
 	return []*csi.Snapshot{snapshotOf(h, volume.Snapshot{Size: found.Description.Size, Cut: found.Time, IsReady: true})}, nil
+}
+
+// keepState makes a snapshot of a state that the sidecar is about to call ready. The rule of the repeated backup would remove it
+// otherwise, and so would the deletion of the snapshot that it was stored for.
+func (c *Controller) keepState(ctx context.Context, h volume.Handle, sender string) error {
+	err := c.editArchive(ctx, h.Volume, func(a *volume.Archive) error {
+		if s := a.Snapshot(h.Keeper()); s == nil {
+			a.Snapshots = append(a.Snapshots, volume.Snapshot{Name: h.Keeper(), IsReady: true})
+		} else if s.IsDeleted {
+			return fmt.Errorf("an earlier VolumeSnapshot of %s is still being deleted", h)
+		}
+		return nil
+	})
+	if err == nil {
+		_, err = c.consult(ctx, task.Task{Kind: task.Hold, Volume: h.Volume, Name: h.Name}, sender)
+	}
+	return err
 }
 
 // checkUnread refuses the deletion of a volume whose snapshot is not stored yet.

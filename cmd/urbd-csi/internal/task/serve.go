@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/internal/backup"
+	"github.com/urbd/urbd/internal/backup/folder"
 	"github.com/urbd/urbd/internal/backup/restic"
 	"github.com/urbd/urbd/internal/jsonform"
 	"github.com/urbd/urbd/internal/pattern"
@@ -51,8 +52,8 @@ func Serve(ctx context.Context, in io.Reader, out io.Writer) error {
 }
 
 func (r *run) do(ctx context.Context) error {
-	do, isKnown := map[Kind]func(context.Context) error{Store: r.store, Fill: r.fill, Look: r.look, List: r.list, Tidy: r.tidy, Empty: r.empty,
-		Mend: r.mend, Entries: r.entries, Enter: r.enter, Strike: r.strike}[r.Kind]
+	do, isKnown := map[Kind]func(context.Context) error{Store: r.store, Fill: r.fill, Look: r.look, List: r.list, Hold: r.hold, Tidy: r.tidy,
+		Empty: r.empty, Mend: r.mend, Entries: r.entries, Enter: r.enter, Strike: r.strike}[r.Kind]
 	if !isKnown {
 		return fmt.Errorf("this agent does not know the task %q. Wait for the end of the upgrade", r.Kind)
 	}
@@ -98,6 +99,9 @@ var isSecretName = pattern.Lazy(`KEY|PASSWORD|SECRET|TOKEN|SAS`)
 func (r *run) explain(err error) string {
 	if errors.Is(err, restic.ErrPassword) {
 		return "the password does not open the repositories in " + r.Location.Address + ". Check RESTIC_PASSWORD in the Secret that the chart's csi.backup.secret names"
+	}
+	if errors.Is(err, folder.ErrBusy) { // No node has a shell for the advice of package restic.
+		return "another restic is at work on the repository, or one that was killed has left its lock. That lock ends by itself after 30 minutes"
 	}
 	secrets := []string{r.Location.Password}
 	for _, line := range r.Location.Env {

@@ -132,6 +132,12 @@ func (r *run) mend(ctx context.Context) error {
 	return err
 }
 
+func (r *run) hold(ctx context.Context) error {
+	keeper := volume.Handle{Volume: r.Volume, Name: r.Name}.Keeper()
+	_, err := r.place(r.Volume).Hold(ctx, r.Name, folder.SnapshotHolder(keeper), io.Discard)
+	return err
+}
+
 func (r *run) tidy(ctx context.Context) error {
 	place := r.place(r.Volume)
 	l, err := place.List(ctx, io.Discard)

@@ -28,6 +28,7 @@ const (
 
 	Look  Kind = "look"  // finds the state Name, or with "" the newest one
 	List  Kind = "list"  // finds all states, without their descriptions
+	Hold  Kind = "hold"  // makes a snapshot of the state Name, which is called as volume.Handle.Keeper says
 	Tidy  Kind = "tidy"  // takes the names in Release from their states, and frees the room of all that Keep does not keep
 	Empty Kind = "empty" // removes all states, unless one is a snapshot whose name is not in Release
 	Mend  Kind = "mend"  // reads all of the repository, ends its doubt if that is whole, and finds all states

@@ -36,6 +36,15 @@ func ParseHandle(text string) (_ Handle, isHandle bool) {
 // IsSnapshot reports whether the name keeps the state. Any other state goes by the rule of its repeated backup.
 func (h Handle) IsSnapshot() bool { return isSnapshotName().MatchString(h.Name) }
 
+// Keeper returns the name of the snapshot that keeps the state for Kubernetes. A state that is named by its instant becomes
+// a snapshot for as long as a VolumeSnapshotContent has its handle.
+func (h Handle) Keeper() string {
+	if h.IsSnapshot() {
+		return h.Name
+	}
+	return SnapshotNameFor(h.String())
+}
+
 // SnapshotNameFor returns what the repository calls the snapshot that has a name in CSI, which may be any text.
 func SnapshotNameFor(name string) string {
 	if isSnapshotName().MatchString(name) && strings.HasPrefix(name, "snapshot-") {
