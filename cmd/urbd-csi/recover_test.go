@@ -94,3 +94,22 @@ func TestLongWrongPasswordMakesNoRepository(t *testing.T) {
 	repeated.awaitBackup(time.Time{})
 	s.awaitHealth(health.OK)
 }
+
+func TestLongVanishedRepository(t *testing.T) {
+	needLong(t)
+	s := newSite(t, time.Hour)
+	c := s.newClaim("data", "", 4*mib).every("1h", "")
+	must(s.CreateVolume(t.Context(), c.request))
+	c.bindTo("shop", "data")
+	c.awaitBackup(time.Time{})
+	first := c.snapshot("first")
+	check(t, os.RemoveAll(s.dir+"/store/"+c.id))
+
+	vanished := time.Now()
+	c.snapshot("second")
+	c.awaitBackup(vanished) // It does not wait for its period.
+	_, name, _ := strings.Cut(first, "@")
+	s.awaitHealth(health.Warning, "Its repository has been made anew", "among them: "+name+".")
+	s.deleteSnapshot(first)
+	s.awaitHealth(health.OK)
+}

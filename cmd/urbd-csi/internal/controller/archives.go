@@ -225,7 +225,10 @@ func (c *Controller) takeSnapshot(ctx context.Context, h volume.Handle) error {
 	if err := cmp.Or(noteCut(o), c.changeRegister(ctx, task.Enter, h.Volume, s.Node)); err != nil {
 		return err
 	}
-	return c.editSnapshot(ctx, h, func(_ *volume.Archive, s *volume.Snapshot) { s.IsReady = true })
+	return c.editSnapshot(ctx, h, func(a *volume.Archive, s *volume.Snapshot) {
+		a.NoteRepository(o.Repository)
+		s.IsReady, s.Repository = true, o.Repository
+	})
 }
 
 // prepareSnapshot is prepareStore, and flushes the volume.
@@ -320,6 +323,7 @@ func (c *Controller) backUp(ctx context.Context, a *volume.Archive, v *volume.Vo
 	}
 	return errors.Join(err, c.editArchive(ctx, v.ID, func(a *volume.Archive) error {
 		if err == nil {
+			a.NoteRepository(o.Repository)
 			a.Newest = o.Cut
 		} else if o.IsUnfit {
 			a.Unfit = sender

@@ -188,7 +188,7 @@ func (c *Controller) findSnapshots(ctx context.Context, id string) (all []*csi.S
 func (c *Controller) keepState(ctx context.Context, h volume.Handle, sender string) error {
 	err := c.editArchive(ctx, h.Volume, func(a *volume.Archive) error {
 		if s := a.Snapshot(h.Keeper()); s == nil {
-			a.Snapshots = append(a.Snapshots, volume.Snapshot{Name: h.Keeper(), IsReady: true})
+			a.Snapshots = append(a.Snapshots, volume.Snapshot{Name: h.Keeper(), IsReady: true, Repository: a.Repository})
 		} else if s.IsDeleted {
 			return fmt.Errorf("an earlier VolumeSnapshot of %s is still being deleted", h)
 		}

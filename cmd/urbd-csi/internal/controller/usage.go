@@ -84,9 +84,12 @@ func (u *usage) lateBackup(v *volume.Volume) string {
 	return decide.LateBackup(u.archive(v.ID), v, u.claims[v.ID].Name != "", time.Now())
 }
 
-// condition is decide.Condition, and adds a backup that is too old.
+// condition is decide.Condition, and adds snapshots that are lost and a backup that is too old.
 func (u *usage) condition(v *volume.Volume, w decide.World) (health.Level, string) {
 	level, text := decide.Condition(v, w, u.pods(v))
+	if lost := decide.LostSnapshots(u.archive(v.ID)); lost != "" {
+		level, text = max(level, health.Warning), text+" "+lost
+	}
 	late := u.lateBackup(v)
 	if late == "" {
 		return level, text

@@ -185,7 +185,7 @@ func (c *Controller) setLabel(ctx context.Context, node, id string, isSet bool) 
 
 func (r *watch) tellCondition(ctx context.Context, v *volume.Volume, w decide.World, claim Claim, u *usage) {
 	level, message := u.condition(v, w)
-	text := decide.Gist(v, w, u.pods(v)) + u.lateBackup(v)
+	text := decide.Gist(v, w, u.pods(v)) + decide.LostSnapshots(u.archive(v.ID)) + u.lateBackup(v)
 	last, wasUnwell := r.told[v.ID]
 	isNew := text != last.text || time.Since(last.at) > newsPeriod
 	if claim.Name == "" || v.Phase != volume.Ready || !r.timers.Lasts(v.ID, "", text, isNew && (level != health.OK || wasUnwell), newsPatience) {

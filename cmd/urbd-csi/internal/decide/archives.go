@@ -93,3 +93,15 @@ func LateBackup(a *volume.Archive, v *volume.Volume, hasClaim bool, now time.Tim
 	}
 	return "Its newest backup is too old: it is of " + prose.DateWithZone(a.Newest.Unix()) + "."
 }
+
+// LostSnapshots names the snapshots that are wanted, and are in another repository than the present one, or returns "".
+func LostSnapshots(a *volume.Archive) string {
+	lost := a.Names(func(s volume.Snapshot) bool {
+		return !s.IsDeleted && s.Repository != "" && s.Repository != a.Repository
+	})
+	if len(lost) == 0 {
+		return ""
+	}
+	return "Its repository has been made anew, so its earlier states are not in the location. These snapshots are among them: " +
+		prose.List(lost, "and") + ". Delete their VolumeSnapshots, which have those UIDs, unless you can bring the old repository back."
+}

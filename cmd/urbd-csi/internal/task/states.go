@@ -72,7 +72,7 @@ func (r *run) store(ctx context.Context) error {
 		}
 	}
 	if err == nil {
-		r.tell(func(o *Outcome) { o.Cut = result.Newest })
+		r.tell(func(o *Outcome) { o.Cut, o.Repository = result.Newest, result.FolderID })
 	}
 	return err
 }

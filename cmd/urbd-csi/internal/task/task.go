@@ -90,6 +90,8 @@ type Outcome struct {
 	Total int64     `json:"total,omitempty"`
 	Cut   time.Time `json:"cut,omitzero"` // The instant of the state that Store adds.
 
+	Repository string `json:"repository,omitempty"` // The ID of the one that Store has added to.
+
 	States  []State  `json:"states,omitempty"`
 	Volumes []string `json:"volumes,omitempty"`
 	IsEmpty bool     `json:"empty,omitempty"`

@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"slices"
@@ -82,6 +83,8 @@ type Archive struct {
 	Unfit   string    `json:"unfit,omitempty"`   // The node that was last found unfit for that.
 	Trouble string    `json:"trouble,omitempty"` // Why the last work on the repository has failed.
 
+	Repository string `json:"repository,omitempty"` // The ID of the one that has got the last state.
+
 	Version string `json:"-"` // That of the Secret. It is empty if there is none.
 }
 
@@ -97,6 +100,8 @@ type Snapshot struct {
 	IsReady   bool      `json:"ready,omitempty"`
 	Failure   string    `json:"failure,omitempty"`
 	IsDeleted bool      `json:"deleted,omitempty"` // The repository may still have it.
+
+	Repository string `json:"repository,omitempty"` // The ID of the one that has got it, if that is known.
 }
 
 // IsPending reports whether the snapshot is neither ready nor failed.
@@ -118,6 +123,15 @@ func (a *Archive) Names(fits func(Snapshot) bool) (names []string) {
 		}
 	}
 	return names
+}
+
+// NoteRepository notes which repository has got a state. If that is another one than before, the earlier one has vanished, or
+// the location has changed. The newest backup is gone with it.
+func (a *Archive) NoteRepository(id string) {
+	if a.Repository != "" && id != "" && id != a.Repository {
+		a.Newest = time.Time{}
+	}
+	a.Repository = cmp.Or(id, a.Repository)
 }
 
 // Drop takes snapshots out.
