@@ -380,6 +380,11 @@ func BenchmarkSnapshots(b *testing.B) {
 		b.ReportMetric(time.Since(began).Seconds()/ours.Seconds(), "of-restic's-rate")
 		b.ReportMetric(ours.Seconds(), "s/restore")
 		alpha.Run("rm", "-r", "/var/lib/urbd/restored")
+
+		began = time.Now()
+		clone := s.newClaim(fmt.Sprint("clone ", round), "", int64(*claimMiB)*mib).from(c.id).create()
+		b.ReportMetric(time.Since(began).Seconds(), "s/clone")
+		clone.delete()
 	}
 	c.endPod(alpha)
 	var kib float64
