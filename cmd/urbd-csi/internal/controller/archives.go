@@ -306,7 +306,7 @@ func (c *Controller) doChores(ctx context.Context, id string) error {
 
 func (c *Controller) backUp(ctx context.Context, a *volume.Archive, v *volume.Volume) error {
 	// The next leader comes to the same key, and so follows the same task.
-	t := task.Task{Kind: task.Store, Key: fmt.Sprint(v.ID, " after ", a.Newest.UnixNano()), Volume: v.ID, Keep: &v.Backup.Keep}
+	t := task.Task{Kind: task.Store, Key: fmt.Sprint(v.ID, " after ", a.Newest.UnixNano(), " in ", a.Repository), Volume: v.ID, Keep: &v.Backup.Keep}
 	sender, err := c.prepareStore(ctx, a, v, c.world(), &t)
 	if err == nil {
 		err = c.editArchive(ctx, v.ID, func(a *volume.Archive) error { a.Sender = sender; return nil })
