@@ -37,8 +37,10 @@ func TestLongStateOfAVolumeSnapshotStays(t *testing.T) {
 	c.bindTo("shop", "data")
 	c.awaitBackup(time.Time{})
 	state := newestOf(c)
-	if !isReady(state) || !isReady(state) {
-		t.Fatal("the state is not ready")
+	for range 2 { // The sidecar may ask again.
+		if !isReady(state) {
+			t.Fatal("the state is not ready")
+		}
 	}
 	c.backUp()
 	if !isStored(state) {
