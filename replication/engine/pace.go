@@ -4,25 +4,21 @@ import "time"
 
 // This file detects whether an engine is busy.
 
-// pace tells whether an engine is busy. It counts turns that follow each other closely. One or two such
-// turns mean nothing, because a signal of Go's runtime causes them in an idle engine too.
-type pace uint8
+// pace tells whether an engine is busy. It counts the completions of turns that follow each other closely. A few mean
+// nothing, because the pings of an idle engine have them too. Each wait that is wrongly taken for a busy one wakes the
+// monitor of Go's runtime some fifty times.
+type pace int
 
 const (
-	busyGap   = int64(5 * time.Millisecond) // The longest gap between two turns that counts as close.
-	busyTurns = 3
-	busyBatch = 4 // This many completions in one turn show at once that the engine is busy.
+	busyGap         = int64(5 * time.Millisecond) // The longest gap between two turns that counts as close.
+	busyCompletions = 16
 )
 
 func (p *pace) turned(gap int64, completions int) {
-	switch {
-	case completions >= busyBatch:
-		*p = busyTurns
-	case gap < busyGap:
-		*p = min(*p+1, busyTurns)
-	default:
+	if gap >= busyGap {
 		*p = 0
 	}
+	*p = min(*p+pace(completions), busyCompletions)
 }
 
-func (p *pace) busy() bool { return *p == busyTurns }
+func (p *pace) busy() bool { return *p == busyCompletions }

@@ -10,9 +10,9 @@ func TestPace(t *testing.T) {
 		completions int
 		busy        bool
 	}{
-		{late, 1, false}, {soon, 0, false}, {soon, 1, false}, {late, 1, false}, // a ping, and a signal
-		{soon, 1, false}, {soon, 1, false}, {soon, 1, true}, {soon, 0, true}, {late, 0, false},
-		{late, busyBatch, true}, {soon, 1, true}, {late, 1, false},
+		{late, 2, false}, {soon, 0, false}, {soon, 4, false}, {soon, 2, false}, {soon, 2, false}, // Pings, a lease, and a signal.
+		{late, 4, false}, {soon, 4, false}, {soon, 4, false}, {soon, 4, true}, {soon, 0, true}, {late, 0, false},
+		{late, busyCompletions, true}, {soon, 1, true}, {late, 1, false},
 	} {
 		if p.turned(turn.gap, turn.completions); p.busy() != turn.busy {
 			t.Errorf("turn %d: busy is %v", i, p.busy())
