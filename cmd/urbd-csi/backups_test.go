@@ -231,17 +231,26 @@ func TestLongRecoverCostsNothing(t *testing.T) {
 	old.delete()
 
 	t.Log("A namespace that exists is not applied again, which would remove its labels.")
-	for _, namespaces := range []map[string]time.Time{{}, {"shop": time.Now()}} {
+	for _, namespaces := range [][]string{{}, {"shop"}} {
 		s.api.edit(func() { s.api.namespaces = namespaces })
 		if text, err := objectsOf("all"); err != nil || strings.Contains(text, "kind: Namespace") != (len(namespaces) == 0) {
 			t.Errorf("with the namespaces %v the objects are (%v):\n%s", namespaces, err, text)
 		}
 	}
 
-	t.Log("An empty claim that a workload has got in the new cluster does not pass for the backup.")
-	s.api.edit(func() { s.api.namespaces = map[string]time.Time{"": time.Now()} })
+	t.Log("An empty claim that a workload has got in the place of its own does not pass for the backup.")
 	empty := backedUp("empty")
 	if text, err := objectsOf("all"); text != "" || err == nil || !strings.Contains(err.Error(), old.id+"@") || !strings.Contains(err.Error(), empty.id+"@") {
+		t.Errorf("the objects are (%v):\n%s", err, text)
+	}
+
+	t.Log("A claim that was filled from a state does.")
+	empty.delete()
+	oldState := s.backups()[1]
+	filled := s.newClaim("filled", "", 4*mib).from(strings.Split(oldState, "\t")[2]).create()
+	filled.bindTo("shop", "data")
+	filled.snapshot("filled")
+	if text, err := objectsOf("shop/data"); err != nil || !strings.Contains(text, filled.id+"@") {
 		t.Errorf("the objects are (%v):\n%s", err, text)
 	}
 

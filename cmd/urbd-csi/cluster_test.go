@@ -7,7 +7,6 @@ import (
 	"maps"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/controller"
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/decide"
@@ -28,7 +27,7 @@ type memoryCluster struct {
 	keys     map[string][]byte // Those of the location's Secret.
 	messages []string          // Those of the events.
 
-	namespaces map[string]time.Time // When they were made. That of the driver is "".
+	namespaces []string
 
 	refusesReady bool // No volume can become ready.
 

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
 
@@ -76,9 +75,9 @@ func (c *memoryCluster) ReadSecret(_ context.Context, name string) (keys map[str
 	return keys, nil
 }
 
-func (c *memoryCluster) NamespaceSince(_ context.Context, name string) (made time.Time, _ error) {
-	c.edit(func() { made = c.namespaces[name] })
-	return made, nil
+func (c *memoryCluster) HasNamespace(_ context.Context, name string) (exists bool, _ error) {
+	c.edit(func() { exists = slices.Contains(c.namespaces, name) })
+	return exists, nil
 }
 
 // makeStore gives the agents a restic that first runs the script of troubleStore.

@@ -255,7 +255,8 @@ func (c *Controller) prepareStore(ctx context.Context, a *volume.Archive, v *vol
 	if claim.Name == "" {
 		claim.Namespace, claim.Name, _ = strings.Cut(v.Claim, "/")
 	}
-	t.Description = &task.Description{Namespace: claim.Namespace, Claim: claim.Name, Class: claim.Class, AccessMode: claim.AccessMode, Size: v.Size, FS: v.FS, Sector: w.SectorOf(v)}
+	t.Description = &task.Description{Namespace: claim.Namespace, Claim: claim.Name, Class: claim.Class, AccessMode: claim.AccessMode,
+		Size: v.Size, FS: v.FS, Sector: w.SectorOf(v), IsCopy: v.Source != ""}
 	t.MayBegin = true
 	t.Location, err = c.location(ctx)
 	return sender, err

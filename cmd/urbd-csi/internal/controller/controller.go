@@ -50,8 +50,8 @@ type Cluster interface {
 	StoreArchive(ctx context.Context, a *volume.Archive) error
 	ForgetArchive(ctx context.Context, a *volume.Archive) error
 	ReadSecret(ctx context.Context, name string) (map[string][]byte, error)
-	// NamespaceSince returns when a namespace was made, or zero if there is none. "" stands for that of the driver.
-	NamespaceSince(ctx context.Context, name string) (time.Time, error)
+	// HasNamespace reports whether a namespace exists.
+	HasNamespace(ctx context.Context, name string) (bool, error)
 	Label(ctx context.Context, node, id string, isSet bool) error
 	DeletePod(ctx context.Context, p Pod) error
 	// EvictPod ends a pod in order, if its disruption budget allows that.

@@ -103,7 +103,7 @@ func (c *Controller) Recover(ctx context.Context, what string, out, notes io.Wri
 			fmt.Fprintf(notes, "%s has also had an older volume. To take that one, run 'urbd-csi recover %s'.\n", program.OneLine(f.claim()), f.Handle)
 			continue
 		}
-		if doubt := cmp.Or(c.checkLasts(ctx, f), c.checkSuccessor(ctx, f, all[i+1:])); doubt != nil {
+		if doubt := cmp.Or(c.checkLasts(ctx, f), checkSuccessor(f, all[i+1:])); doubt != nil {
 			err = errors.Join(err, fmt.Errorf("%s is left out: %w", program.OneLine(f.claim()), doubt))
 			continue
 		}
@@ -131,24 +131,18 @@ func (c *Controller) checkLasts(ctx context.Context, f finding) error {
 	return nil
 }
 
-// checkSuccessor refuses to choose between a volume of this cluster and an older one from before this cluster. The newer one
-// may be the empty claim of a workload that was deployed too early.
-func (c *Controller) checkSuccessor(ctx context.Context, f finding, older []finding) error {
-	installed, err := c.cluster.NamespaceSince(ctx, "")
-	if err != nil || f.state.Time.Before(installed) {
-		return err
+// checkSuccessor refuses to choose between two volumes of a claim if the newer one has begun empty. A workload makes such a
+// claim by itself, when its own was deleted or when it is deployed too early in a new cluster.
+func checkSuccessor(f finding, older []finding) error {
+	if f.state.Description.IsCopy || len(older) == 0 || older[0].claim() != f.claim() {
+		return nil
 	}
-	for _, o := range older {
-		if o.claim() == f.claim() && o.state.Time.Before(installed) {
-			return fmt.Errorf("it has %s from before this cluster, and the later %s, which may have begun empty. Run 'urbd-csi recover' with one of these", o.Handle, f.Handle)
-		}
-	}
-	return nil
+	return fmt.Errorf("it has %s, and the later %s, which has begun empty. Run 'urbd-csi recover' with one of these", older[0].Handle, f.Handle)
 }
 
 // printNamespace leaves out one that exists, because "kubectl apply" would remove the labels that an earlier one has set.
 func (c *Controller) printNamespace(ctx context.Context, out io.Writer, name string) error {
-	if made, err := c.cluster.NamespaceSince(ctx, name); err != nil || !made.IsZero() {
+	if exists, err := c.cluster.HasNamespace(ctx, name); err != nil || exists {
 		return err
 	}
 	return printObjects(out, object{"apiVersion": "v1", "kind": "Namespace", "metadata": object{"name": name}})

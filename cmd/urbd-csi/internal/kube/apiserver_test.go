@@ -132,9 +132,9 @@ func TestChartsRights(t *testing.T) {
 	}
 
 	t.Log("The controller can tell which namespaces exist.")
-	for name, exists := range map[string]bool{"": true, "default": true, "shop": false} {
-		if made, err := c.NamespaceSince(ctx, name); err != nil || made.IsZero() == exists {
-			t.Errorf("the namespace %q is of %v (%v)", name, made, err)
+	for name, exists := range map[string]bool{"default": true, "shop": false} {
+		if has, err := c.HasNamespace(ctx, name); err != nil || has != exists {
+			t.Errorf("the namespace %q exists: %v (%v)", name, has, err)
 		}
 	}
 

@@ -1,10 +1,8 @@
 package kube
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"time"
 
 	core "k8s.io/api/core/v1"
 	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -69,9 +67,8 @@ func (c *Cluster) ReadSecret(ctx context.Context, name string) (map[string][]byt
 	return s.Data, err
 }
 
-// NamespaceSince returns when a namespace was made, or zero if there is none. "" stands for that of the driver.
-func (c *Cluster) NamespaceSince(ctx context.Context, name string) (time.Time, error) {
-	n := &core.Namespace{}
-	err := c.core.Get().Resource("namespaces").Name(cmp.Or(name, c.namespace)).Do(ctx).Into(n)
-	return n.CreationTimestamp.Time, unlessGone(err)
+// HasNamespace reports whether a namespace exists.
+func (c *Cluster) HasNamespace(ctx context.Context, name string) (bool, error) {
+	err := c.core.Get().Resource("namespaces").Name(name).Do(ctx).Into(&core.Namespace{})
+	return err == nil, unlessGone(err)
 }
