@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -81,6 +82,18 @@ func TestLongSnapshotsOfEachKind(t *testing.T) {
 	if got, want := larger.stats(alpha).Usage[0].Total, original.stats(alpha).Usage[0].Total+100*mib; got != want {
 		t.Errorf("the file system has %d bytes, and its claim has room for %d", got, want)
 	}
+
+	t.Log("A file system that cannot grow to its claim is not called healthy.")
+	check(t, os.WriteFile(s.dir+"/bin/xfs_growfs", []byte("#!/bin/sh\necho it is not permitted >&2; exit 1\n"), 0o755))
+	small := s.newClaim("small", "xfs", 400*mib).from(id).create()
+	small.startPod(alpha)
+	s.awaitHealth(health.Warning, "smaller than its claim", "it is not permitted")
+	check(t, os.Remove(s.dir+"/bin/xfs_growfs"))
+	small.endPod(alpha)
+	small.startPod(alpha)
+	s.awaitHealth(health.OK)
+	small.endPod(alpha)
+	small.delete()
 
 	t.Log("A raw claim of a file system keeps its large sectors.")
 	raw := s.newClaim("xfs as a device", "", 300*mib).from(id).create()
@@ -422,8 +435,8 @@ func TestLongRestoresOfMissingStates(t *testing.T) {
 // Locations and Secrets keep these forms for ever.
 func TestStoredForms(t *testing.T) {
 	for text, into := range map[string]any{
-		`{"namespace":"shop","claim":"data","class":"urbd","accessMode":"ReadWriteOnce","size":16777216,"fs":"ext4","sector":4096}`: &task.Description{},
-		`{"seconds":3600,"keep":{"last":3,"hourly":24,"daily":7,"weekly":0,"monthly":0},"since":1800000000}`:                        &volume.Schedule{},
+		`{"namespace":"shop","claim":"data","class":"urbd","accessMode":"ReadWriteOnce","size":16777216,"fs":"ext4","sector":4096,"copy":true}`: &task.Description{},
+		`{"seconds":3600,"keep":{"last":3,"hourly":24,"daily":7,"weekly":0,"monthly":0},"since":1800000000}`:                                    &volume.Schedule{},
 		`{"volume":"v","disposable":true,"snapshots":[{"name":"s","size":4,"node":"a","task":"K","cut":"2027-01-09T06:00:00.5Z","ready":true,"failure":"f","deleted":true,"repository":"R"}],` +
 			`"newest":"2027-01-09T06:00:00.5Z","sender":"a","unfit":"b","trouble":"t","repository":"R"}`: &volume.Archive{},
 	} {

@@ -58,6 +58,7 @@ type Agent struct {
 	marking   sync.Mutex // It is held while the pool is compared with its note.
 	measuring sync.Mutex // It keeps an old look at the volume groups from replacing a later one.
 	refusals  sync.Map   // A refusal by the volume's id.
+	ungrown   sync.Map   // The error of the last try to grow a mounted file system, by the volume's id.
 	jobs      sync.Map   // A *job by the key of its task.
 	zeroings  sync.Map   // A *zeroing by the volume's id.
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 	"google.golang.org/grpc/status"
 
@@ -32,6 +33,15 @@ type refusal struct {
 func (a *Agent) noteMount(id string, err error) error {
 	if a.refusals.Delete(id); err != nil && volume.IsID(id) && held(id) != nil {
 		a.refusals.Store(id, refusal{err, time.Now()})
+	}
+	return err
+}
+
+// grow lets a mounted file system fill its volume, and remembers a failure.
+func (a *Agent) grow(ctx context.Context, id string, m *mountinfo.Info) error {
+	err := growFileSystem(ctx, m)
+	if a.ungrown.Delete(id); err != nil {
+		a.ungrown.Store(id, err)
 	}
 	return err
 }
@@ -118,6 +128,9 @@ func (a *Agent) probe(ctx context.Context, id string) []volume.Finding {
 		if m := a.mountOf(id); m != nil {
 			if level, reason := judgeFileSystem(m); level != health.OK {
 				found = append(found, volume.Finding{Kind: volume.BadFileSystem, Level: level, Reason: reason})
+			} else if err, has := a.ungrown.Load(id); has {
+				found = append(found, volume.Finding{Kind: volume.BadFileSystem, Level: health.Warning,
+					Reason: "Its file system is smaller than its claim, because it could not grow: " + program.OneLine(err.(error).Error()) + ". The next start of its pod tries again."})
 			}
 		}
 		ended <- found

@@ -164,8 +164,8 @@ func (a *Agent) mountStaging(ctx context.Context, v *volume.Volume, path string,
 	if err != nil {
 		return errors.Join(err, a.release(ctx, v.ID))
 	}
-	if m, _ := mountAt(path); m != nil { // NodeExpandVolume tries again, and tells the claim.
-		if err := growFileSystem(ctx, m); err != nil {
+	if m, _ := mountAt(path); m != nil { // The pod can use a file system that has not grown.
+		if err := a.grow(ctx, v.ID, m); err != nil {
 			a.log.Warn().Str("volume", v.ID).Err(err).Msg("the file system keeps its size for now")
 		}
 	}
@@ -385,7 +385,7 @@ func (a NodeService) NodeExpandVolume(ctx context.Context, q *csi.NodeExpandVolu
 		m = staged
 	}
 	if !isRaw(m) {
-		err = a.locked(ctx, q.VolumeId, func() error { return growFileSystem(context.WithoutCancel(ctx), m) })
+		err = a.locked(ctx, q.VolumeId, func() error { return a.grow(context.WithoutCancel(ctx), q.VolumeId, m) })
 	}
 	return &csi.NodeExpandVolumeResponse{CapacityBytes: c.Size}, err
 }
