@@ -1,6 +1,7 @@
 package actlog
 
 import (
+	"bytes"
 	"encoding/binary"
 
 	"github.com/urbd/urbd/replication/unit"
@@ -72,14 +73,15 @@ func (l *Log) EvictsUnflushed() bool {
 // prepare no further transaction.
 func (l *Log) NoteFlush() { l.flushed = l.durable + 1 }
 
+// unusedEntries read as noSlot or free.
+var unusedEntries = bytes.Repeat([]byte{0xff}, BlockSize-offUpdateSlot)
+
 // encode builds the block of the transaction in flight. It lists the newest update first. The context shows the
 // slots as they were before these updates.
 func (l *Log) encode(b []byte) {
 	be := binary.BigEndian
 	clear(b[:offUpdateSlot])
-	for i := offUpdateSlot; i < BlockSize; i++ {
-		b[i] = 0xff // This makes every unused entry read as noSlot or free.
-	}
+	copy(b[offUpdateSlot:BlockSize], unusedEntries)
 	be.PutUint32(b[offMagic:], magic)
 	be.PutUint32(b[offNumber:], l.number)
 	be.PutUint16(b[offType:], typeUpdate)

@@ -99,3 +99,37 @@ func TestReadsAndWritesDoNotAllocate(t *testing.T) {
 		}
 	}
 }
+
+// BenchmarkTally times what each page costs that enters or leaves the cache.
+func BenchmarkTally(b *testing.B) {
+	for name, sums := range map[string]int{"empty": 0, "sparse": 1, "full": pageBlocks} {
+		b.Run(name, func(b *testing.B) {
+			page := make([]byte, BlockBytes)
+			for n := range sums {
+				put(page, n, Sum(n+1))
+			}
+			for b.Loop() {
+				tallyOf(page)
+			}
+		})
+	}
+}
+
+func TestTally(t *testing.T) {
+	dice, page := rand.New(rand.NewPCG(1, 2)), make([]byte, BlockBytes)
+	kinds := []Sum{Unknown, lacking, discarded, ofZeroes, 1, discarded - 1}
+	for round := range 200 {
+		fill(page, kinds[round%len(kinds)])
+		for range round % 5 * dice.IntN(3) {
+			put(page, []int{0, pageBlocks - 1, dice.IntN(pageBlocks)}[dice.IntN(3)], kinds[dice.IntN(len(kinds))])
+		}
+		counts := map[Sum]uint16{}
+		for n := range pageBlocks {
+			counts[At(page, n)]++
+		}
+		want := tally{ofData: counts[1] + counts[discarded-1], ofZeroes: counts[ofZeroes], lacking: counts[lacking], discarded: counts[discarded]}
+		if got := tallyOf(page); got != want {
+			t.Fatalf("round %d: the tally is %+v, want %+v", round, got, want)
+		}
+	}
+}

@@ -97,11 +97,8 @@ func (g *Guard) countPage(p *slot) {
 	if blocks := g.plan.Start/BlockBytes - p.blocks().first; blocks < pageBlocks {
 		clear(p.mem[blocks*SumBytes:]) // The disk may have been larger.
 	}
-	known, lacks := r.known[p.page], r.lacking[p.page]
-	r.known[p.page], r.lacking[p.page] = 0, 0
-	for n := range pageBlocks {
-		r.count(p.page, At(p.mem, n), 1)
-	}
+	known, lacks, t := r.known[p.page], r.lacking[p.page], tallyOf(p.mem)
+	r.known[p.page], r.lacking[p.page] = t.ofData, t.lacking
 	if !r.isHinted(p.page) && (known != r.known[p.page] || lacks != r.lacking[p.page]) { // Release 0.5 counts the sums of zeroes too.
 		g.recount(r)
 	}
@@ -211,15 +208,12 @@ func (g *Guard) writePage(p *slot) {
 }
 
 // plainSums returns the number that an index has for a page at offPlain.
-func plainSums(page []byte) (sums uint16) {
-	for n := range pageBlocks {
-		if sum := At(page, n); !sum.isMark() {
-			sums++
-		} else if sum != Unknown {
-			return 0
-		}
+func plainSums(page []byte) uint16 {
+	t := tallyOf(page)
+	if t.lacking > 0 || t.discarded > 0 {
+		return 0
 	}
-	return sums
+	return t.ofData + t.ofZeroes
 }
 
 func (g *Guard) pageWritten(p *slot, errno int32) {
