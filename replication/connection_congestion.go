@@ -1,7 +1,10 @@
 package replication
 
 import (
+	"slices"
+
 	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/internal/quorum"
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
@@ -21,6 +24,9 @@ func (p *PeerDevice) maybePullAhead() {
 		if net.Protocol != ProtocolC && p.isFilledTo(4) {
 			c.endEpochForRoom() // Writes count until their epoch is stable, so an open epoch would pass for congestion.
 		}
+		return
+	}
+	if p.isNeededForQuorum() {
 		return
 	}
 	// Resync answers are still in flight. Their resync may have ended, if applications wrote its last blocks.
@@ -46,6 +52,23 @@ func (p *PeerDevice) mayPullAhead() bool {
 		return true
 	}
 	return false
+}
+
+// isNeededForQuorum reports whether the congestion policy would cost the volume its quorum. Writes then wait for the link,
+// because without quorum they would wait for longer, and congest the link again when they are sent once more.
+func (p *PeerDevice) isNeededForQuorum() bool {
+	d := p.dev
+	if !d.c.countsVotes() || !d.quorate {
+		return false
+	}
+	if p.conn.net.OnCongestion == OCDisconnect {
+		return !d.quorateAmong(^p.conn.node())
+	}
+	votes := d.votes(^nodes.Set(0), 0)
+	if i := slices.Index(votes, quorum.UpToDate); i >= 0 && p.vote(true, false) == quorum.UpToDate {
+		votes[i] = quorum.Present // The order of votes means nothing.
+	}
+	return !d.quorateBy(votes)
 }
 
 func (p *PeerDevice) congested() bool { return p.isFilledTo(1) }

@@ -155,3 +155,37 @@ func TestCongestionDisconnects(t *testing.T) {
 		p.CheckSettled()
 	})
 }
+
+// A Primary that left a peer behind whose copy its quorum needs would hold its writes, send them again after the resync,
+// and be congested by them once more.
+func TestCongestionDoesNotCostTheQuorum(t *testing.T) {
+	needsTwoCopies := func(s *stage) { s.Conf.Res.Quorum.Redundancy = replication.QuorumMajority }
+	for name, c := range map[string]struct {
+		policy replication.OnCongestion
+		shape  setup
+		left   string // What happens to the one peer that is not needed.
+	}{
+		"pull-ahead with three disks":   {replication.OCPullAhead, needsTwoCopies, "repl Established -> Ahead"},
+		"pull-ahead with a tie-breaker": {replication.OCPullAhead, clients(nC), "repl Established -> Ahead"},
+		"disconnect":                    {replication.OCDisconnect, needsTwoCopies, "conn Connected -> Disconnecting"},
+		"disconnect with any copies":    {replication.OCDisconnect, func(*stage) {}, "conn Connected -> Disconnecting"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			play(t, 3, func(s *stage) {
+				s.primary(nA)
+				s.write(nA, 0, 1)
+				s.Run(Second)
+				s.cues["quorum is lost"] = func() { s.failf("the Primary has given up its quorum") }
+				var writes []*operation
+				for block := range 12 {
+					writes = append(writes, s.submit(nA, replication.OpWrite, block))
+				}
+				for _, w := range writes {
+					s.ends(w, 0)
+				}
+				delete(s.cues, "quorum is lost")
+				s.expect(s.Cover[c.left] == 1, "%q has happened %d times, want once", c.left, s.Cover[c.left])
+			}, async, suspending, c.shape, func(s *stage) { s.Conf.Net.OnCongestion, s.Conf.Net.CongFill = c.policy, 16 })
+		})
+	}
+}

@@ -169,7 +169,7 @@ var netOptions = in(SectionNet, GroupNet,
 	boolean("tcp-cork", "yes", nc(26, "tcp_cork", 1)).
 		says("In DRBD, small packets are collected and sent together."),
 	done(enum("on-congestion", "block", nc(21, "on_congestion", 32), "block", "pull-ahead", "disconnect")).
-		says("When the network does not keep up under protocol A, writes wait (block), or the peer falls behind and is resynchronised later (pull-ahead), or it is dropped (disconnect)."),
+		says("When the network does not keep up under protocol A, writes wait (block), or the peer falls behind and is resynchronised later (pull-ahead), or it is dropped (disconnect). Writes always wait for a peer that the quorum needs."),
 	done(number("congestion-fill", 0, 20971520, "0", UnitSector, "bytes", nc(22, "cong_fill", 32))).
 		says("The network counts as congested when this much data is under way. With 0, the amount does not matter."),
 	done(clamped(number("congestion-extents", 67, 65534, "1237", UnitOne, "", nc(23, "cong_extents", 32)))).
