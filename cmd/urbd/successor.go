@@ -189,8 +189,12 @@ func (s *successor) letGo() error {
 // handedOver tells everybody who is the daemon now.
 func (s *successor) handedOver(is *done, err error) {
 	pid := s.cmd.Process.Pid
-	text := fmt.Sprintf("urbd %s (pid %d) handed over to urbd %s (pid %d); I/O waited for at most %v",
-		version, os.Getpid(), s.hello.Version, pid, max(s.longest, time.Since(s.began)).Round(time.Millisecond))
+	waited := "I/O waited for at most"
+	if err != nil || is.Waits != "" {
+		waited = "some I/O still waits after"
+	}
+	text := fmt.Sprintf("urbd %s (pid %d) handed over to urbd %s (pid %d); %s %v",
+		version, os.Getpid(), s.hello.Version, pid, waited, max(s.longest, time.Since(s.began)).Round(time.Millisecond))
 	s.d.log.Info().Err(err).Str("waits", is.Waits).Msg(text)
 	if err != nil {
 		is.Waits = fmt.Sprintf("the new daemon has not said that it serves (%v), and the old one cannot go on because a disk hangs: "+
