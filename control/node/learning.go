@@ -43,10 +43,10 @@ func (x scrubbedResource) Mend(ctx context.Context, volume uint32, page mend.Ran
 	return err
 }
 
-// countedFaults is how many faults of an attached disk's checksums the keeper has been told.
-type countedFaults struct {
+// countedDamage is how many damaged blocks of an attached disk's checksums the keeper has been told of.
+type countedDamage struct {
 	backing *bind.Backing
-	scrub.Faults
+	blocks  uint64
 }
 
 func (x scrubbedResource) NoteSumsFaults(ctx context.Context, number uint32) error {
@@ -63,18 +63,16 @@ func (x scrubbedResource) NoteSumsFaults(ctx context.Context, number uint32) err
 	if b == nil || i < 0 || examined.Volumes[i].Sums == nil {
 		return errors.New("the disk is being attached or detached")
 	}
-	stats := examined.Volumes[i].Sums
-	now := scrub.Faults{Rotten: stats.Replaced, DamagedSums: stats.Damaged + uint64(bit(b.HasLostLabel))}
+	now := countedDamage{b, examined.Volumes[i].Sums.Damaged + uint64(bit(b.HasLostLabel))}
 	r.mu.Lock()
 	before := v.counted
-	if before.backing != b {
-		before = countedFaults{}
-	}
-	v.counted = countedFaults{b, now}
+	v.counted = now
 	r.mu.Unlock()
-	more := scrub.Faults{Rotten: now.Rotten - min(now.Rotten, before.Rotten), DamagedSums: now.DamagedSums - min(now.DamagedSums, before.DamagedSums)}
-	if more != (scrub.Faults{}) {
-		r.scrubs.CountFaults(number, more)
+	if before.backing != b {
+		before.blocks = 0
+	}
+	if now.blocks > before.blocks {
+		r.scrubs.CountFaults(number, scrub.Faults{DamagedSums: now.blocks - before.blocks})
 	}
 	return nil
 }

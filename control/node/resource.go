@@ -129,7 +129,7 @@ type volume struct {
 	stamp        uint64            // The device UUID of the meta data that were attached last.
 	sums         scrub.Sums        // What the engine was last told of the disk's checksums.
 	offersSums   atomic.Bool       // urbdadm manages the volume, and has sent genl.ChecksumsOffer.
-	counted      countedFaults     // What the keeper of the scrubs was told of the faults of the checksums.
+	counted      countedDamage     // What the keeper of the scrubs was told of the damage to the checksums.
 	comeback     comeback
 	followers    views.Followers // It is guarded by resource.followersMu.
 	bequest      *views.Bequest  // The last daemon's noted changes, until the disk is attached again.

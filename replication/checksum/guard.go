@@ -118,7 +118,7 @@ func (g *Guard) Stats() Stats {
 	}
 	return Stats{Seal: g.plan.Seal, Bytes: g.plan.Start, Surveyed: min(g.surveyed*RegionBytes, g.plan.Start),
 		Known: g.total.known, Lacking: g.total.lacking, Hinted: g.total.hinted,
-		Mismatches: g.mismatches, Damaged: g.damaged, Replaced: g.replaced,
+		Mismatches: g.mismatches, Damaged: g.damaged,
 		CachedBytes: uint64(g.held) * BlockBytes, OpenRegions: g.unsettled()}
 }
 

@@ -170,7 +170,6 @@ type Stats struct {
 	// These count since the attach.
 	Mismatches uint64 // How often a block has failed its sum.
 	Damaged    uint64 // How many indexes and pages were found damaged.
-	Replaced   uint64 // How many blocks were taken from the target of a resync.
 
 	CachedBytes uint64
 	OpenRegions int // It is 0 if Settle has nothing to do.

@@ -153,6 +153,19 @@ func TestAPowerCutOfAllNodesSpreadsNoRot(t *testing.T) {
 	c.Each(func(n *native.Node) { awaitChecksums(t, n, "all are learnt", covers(filled)) })
 }
 
+// The writes that were under way have reached only the disk of the Primary. That disk has done nothing wrong.
+func TestAPowerCutOfAllNodesBlamesNoDisk(t *testing.T) {
+	c, alpha, _ := storedPair(t, native.Options{})
+	cutPower(c, func() { put(t, alpha.Disk(0), rotten(1), mib, mib+block, 2*mib) })
+	up(t, c)
+	awaitOnAllDisks(t, c, 0, pattern(0, filled))
+	c.Each(func(n *native.Node) { awaitChecksums(t, n, "all are learnt", covers(filled)) })
+	alpha.Run("urbdadm", "scrub", r0)
+	c.Each(func(n *native.Node) {
+		awaitChecksums(t, n, "no block counts as rotten", func(c *health.Checksums) bool { return c.Mended == 0 })
+	})
+}
+
 func TestRotOutsideTheLogIsNotServedAfterACrash(t *testing.T) {
 	c, alpha, _ := storedPair(t, native.Options{})
 	crash(c, alpha)
