@@ -87,7 +87,7 @@ func main() {
 	flag.IntVar(&o.mem, "mem", 3072, "memory of the guest in MiB")
 	flag.DurationVar(&o.timeout, "timeout", 30*time.Minute, "give up after this time")
 	flag.BoolVar(&o.verbose, "v", false, "print every measurement")
-	flag.BoolVar(&o.profile, "profile", false, "leave a profile of the whole guest beside the tables, for each of fio's workloads (needs perf)")
+	flag.BoolVar(&o.profile, "profile", false, "leave a profile of the whole guest beside the tables, for each of fio's workloads and each rate on slow disks (needs perf)")
 	flag.BoolVar(&o.plain, "plain", false, "in a guest, give urbd neither encryption nor checksums, as kernel DRBD has none")
 	flag.BoolVar(&o.nine, "drbd9", false, "beside DRBD 9, whose modules are in "+modules9Env+"; MEDIUM is two or three, the nodes, quorum for three with quorum majority, or client for a Primary without a disk")
 	flag.StringVar(&o.release, "release", "", "beside the urbd of this `commit`, in the same guest; MEDIUM is as with -drbd9")

@@ -60,7 +60,7 @@ func slowOutside(ctx context.Context, o options) error {
 		return err
 	}
 	cells := append(played, scaled...)
-	return writeSlow(o.out, "slow", cells.Markdown(), cells)
+	return errors.Join(writeSlow(o.out, "slow", cells.Markdown(), cells), reportProfiles(work, o.out))
 }
 
 // cellsOfGuest measures the cells that match run, or none for "".
@@ -86,6 +86,9 @@ func slowInside(ctx context.Context, o options) error {
 	}
 	wanted := o.slow()
 	wanted.MostOps = guestOps
+	if o.profile {
+		wanted.Profiled = func(name string, load func() error) error { return profiled(ctx, name, load) }
+	}
 	if wanted.NeedsDatabase() {
 		wanted.Database = filepath.Join(o.play, databaseFile)
 		if err := try(ctx, "tar", "-C", o.play, "-xf", filepath.Join(o.play, databaseArchive)); err != nil {

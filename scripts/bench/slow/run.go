@@ -28,6 +28,8 @@ type Options struct {
 	Unit     time.Duration  // How long a wait takes that is counted.
 	Database string         // What MakeDatabase has written, if NeedsDatabase.
 	Say      func(format string, args ...any)
+
+	Profiled func(name string, load func() error) error // It runs the load of a rate under a profiler, and may be nil.
 }
 
 // A column is a profile. One that counts waits says only whether the disks have a cache.
@@ -271,20 +273,28 @@ func (p *player) measureRate(t task, cell *Cell, load func() (ops float64, err e
 	if err := errors.Join(err, p.Play(profile)); err != nil {
 		return err
 	}
-	began := time.Now()
-	p.ownRate, p.lastEnd = 0, time.Time{}
-	ops, err := load()
-	if p.lastEnd.IsZero() {
-		p.lastEnd = time.Now()
+	timed := func() (err error) {
+		began := time.Now()
+		p.ownRate, p.lastEnd = 0, time.Time{}
+		cell.Ops, err = load()
+		if p.lastEnd.IsZero() {
+			p.lastEnd = time.Now()
+		}
+		cell.Rate = cmp.Or(p.ownRate, cell.Ops/p.lastEnd.Sub(began).Seconds()) * float64(profile.Slowdown)
+		return err
 	}
-	cell.Ops, cell.Rate = ops, cmp.Or(p.ownRate, ops/p.lastEnd.Sub(began).Seconds())*float64(profile.Slowdown)
+	if p.run.Profiled == nil {
+		err = timed()
+	} else {
+		err = p.run.Profiled(cell.Column+"-"+cell.Row+"-"+p.Name, timed)
+	}
 	if err := errors.Join(err, p.Play(profile.Instant())); err != nil {
 		return err
 	}
 	for {
 		after, err := p.traffic()
 		cell.Traffic = after.since(before)
-		isBehind := t.row.protocolA && len(p.Disks) > 1 && cell.Peer.BytesWritten < int64(ops)*blockBytes
+		isBehind := t.row.protocolA && len(p.Disks) > 1 && cell.Peer.BytesWritten < int64(cell.Ops)*blockBytes
 		if err := errors.Join(err, p.run.ctx.Err()); err != nil || !isBehind {
 			return err
 		}
