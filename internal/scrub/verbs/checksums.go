@@ -45,7 +45,7 @@ func (c *scrubCall) printChecksums(s *control.Scrub) {
 	open := min(sums.Lacking+s.Left*4096, s.Total)
 	text := fmt.Sprintf("On %s, %s of the blocks have a checksum or are empty.", c.names(sums.Nodes), prose.Share(s.Total-open, s.Total))
 	if sums.Learnt > 0 {
-		text += fmt.Sprintf(" The scrub has filled checksums in for %s.", prose.Bytes(sums.Learnt))
+		text += fmt.Sprintf(" The scrub has filled checksums in where they were missing, within %s.", prose.Bytes(sums.Learnt))
 	}
 	if without := c.nodesWithDisks() &^ sums.Nodes; without != 0 {
 		text += fmt.Sprintf(" There are none on %s.", c.names(without))
