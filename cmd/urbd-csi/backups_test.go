@@ -244,14 +244,16 @@ func TestLongRecoverCostsNothing(t *testing.T) {
 		t.Errorf("the objects are (%v):\n%s", err, text)
 	}
 
-	t.Log("A claim that was filled from a state does.")
+	t.Log("Nor does one from a template. One that was filled from a state of the claim does.")
 	empty.delete()
-	oldState := s.backups()[1]
-	filled := s.newClaim("filled", "", 4*mib).from(strings.Split(oldState, "\t")[2]).create()
-	filled.bindTo("shop", "data")
-	filled.snapshot("filled")
-	if text, err := objectsOf("shop/data"); err != nil || !strings.Contains(text, filled.id+"@") {
-		t.Errorf("the objects are (%v):\n%s", err, text)
+	oldState, template := strings.Split(s.backups()[1], "\t")[2], s.newClaim("template", "", 4*mib).create()
+	for i, source := range []string{template.id, oldState} {
+		filled := s.newClaim(fmt.Sprint("filled ", i), "", 4*mib).from(source).create()
+		filled.bindTo("shop", "data")
+		filled.snapshot(fmt.Sprint("filled ", i))
+		if text, err := objectsOf("shop/data"); (err == nil) != (source == oldState) || strings.Contains(text, filled.id+"@") != (err == nil) {
+			t.Errorf("after a claim from %s the objects are (%v):\n%s", source, err, text)
+		}
 	}
 
 	t.Log("The objects of a snapshot go with their VolumeSnapshot, and leave the snapshot alone.")
@@ -320,6 +322,7 @@ func TestLongRepair(t *testing.T) {
 	s := newSite(t, time.Hour)
 	alpha := s.nodes[0]
 	c := s.newClaim("data", "", 8*mib).create()
+	c.bindTo("shop", "data")
 	c.startPod(alpha)
 	c.scribble(alpha, mib, "notrunc,fsync")
 	id := c.snapshot("first")
@@ -341,6 +344,7 @@ func TestLongRepair(t *testing.T) {
 		}
 		return nil
 	})
+	expectRefusal(t, "a recovery", s.running.Recover(t.Context(), "all", t.Output(), t.Output()), "is damaged")
 	expectRefusal(t, "a repair of what is not mended", s.running.Repair(t.Context(), c.id, t.Output()), "has found errors")
 
 	t.Log("The command ends the doubt when the repository is mended.")

@@ -255,8 +255,9 @@ func (c *Controller) prepareStore(ctx context.Context, a *volume.Archive, v *vol
 	if claim.Name == "" {
 		claim.Namespace, claim.Name, _ = strings.Cut(v.Claim, "/")
 	}
+	origin, _, _ := strings.Cut(v.Source, "@")
 	t.Description = &task.Description{Namespace: claim.Namespace, Claim: claim.Name, Class: claim.Class, AccessMode: claim.AccessMode,
-		Size: v.Size, FS: v.FS, Sector: w.SectorOf(v), IsCopy: v.Source != ""}
+		Size: v.Size, FS: v.FS, Sector: w.SectorOf(v), Origin: origin}
 	t.MayBegin = true
 	t.Location, err = c.location(ctx)
 	return sender, err

@@ -32,36 +32,44 @@ func (f finding) claim() string {
 	return f.state.Description.Namespace + "/" + f.state.Description.Claim
 }
 
-// newestStates returns that of each volume in the location, by their claims and then the newest first. The error names the
-// volumes that are left out, because one damaged repository must not hide the others.
-func (c *Controller) newestStates(ctx context.Context) ([]finding, error) {
+// newestStates returns that of each volume in the location, by their claims and then the newest first. The error is about the
+// volumes in unopened, because one damaged repository must not hide the others.
+func (c *Controller) newestStates(ctx context.Context) (_ []finding, unopened []string, _ error) {
 	o, err := c.consult(ctx, task.Task{Kind: task.Entries})
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	all, errs := make([]finding, len(o.Volumes)), make([]error, len(o.Volumes))
 	var looks sync.WaitGroup
 	for i, id := range o.Volumes {
 		looks.Go(func() {
 			if s, err := c.look(ctx, volume.Handle{Volume: id}); err != nil {
-				errs[i] = fmt.Errorf("%s is left out: %w", id, err)
+				errs[i] = fmt.Errorf("the newest state of %s cannot be opened: %w", id, err)
 			} else if s != nil {
 				all[i] = finding{volume.Handle{Volume: id, Name: s.Name}, s}
 			}
 		})
 	}
 	looks.Wait()
+	for i, id := range o.Volumes {
+		if errs[i] != nil {
+			unopened = append(unopened, id)
+		}
+	}
 	all = slices.DeleteFunc(all, func(f finding) bool { return f.state == nil })
 	slices.SortFunc(all, func(a, b finding) int {
 		return cmp.Or(cmp.Compare(a.claim(), b.claim()), b.state.Time.Compare(a.state.Time))
 	})
-	return all, errors.Join(errs...)
+	return all, unopened, errors.Join(errs...)
 }
 
 // PrintBackups lists all states of the location.
 func (c *Controller) PrintBackups(ctx context.Context, out io.Writer) error {
 	c.survey("")
-	all, err := c.newestStates(ctx)
+	all, unopened, err := c.newestStates(ctx)
+	for _, id := range unopened { // Their earlier states may be whole.
+		all = append(all, finding{volume.Handle{Volume: id}, &task.State{Description: task.Description{Namespace: "?", Claim: "?"}}})
+	}
 	for _, f := range all {
 		o, failure := c.consult(ctx, task.Task{Kind: task.List, Volume: f.Volume})
 		err = errors.Join(err, failure)
@@ -78,13 +86,14 @@ func (c *Controller) Recover(ctx context.Context, what string, out, notes io.Wri
 	c.survey("")
 	var all []finding
 	var err error
-	if h, isHandle := volume.ParseHandle(what); isHandle {
+	h, isHandle := volume.ParseHandle(what)
+	if isHandle {
 		var s *task.State
 		if s, err = c.look(ctx, h); s != nil {
 			all = []finding{{volume.Handle{Volume: h.Volume, Name: s.Name}, s}}
 		}
 	} else {
-		all, err = c.newestStates(ctx)
+		all, _, err = c.newestStates(ctx)
 		all = slices.DeleteFunc(all, func(f finding) bool {
 			return what != "all" && what != f.claim() && what != f.state.Description.Namespace
 		})
@@ -103,7 +112,11 @@ func (c *Controller) Recover(ctx context.Context, what string, out, notes io.Wri
 			fmt.Fprintf(notes, "%s has also had an older volume. To take that one, run 'urbd-csi recover %s'.\n", program.OneLine(f.claim()), f.Handle)
 			continue
 		}
-		if doubt := cmp.Or(c.checkLasts(ctx, f), checkSuccessor(f, all[i+1:])); doubt != nil {
+		doubt := c.checkLasts(ctx, f)
+		if doubt == nil && !isHandle {
+			doubt = checkChoice(f, all[i+1:])
+		}
+		if doubt != nil {
 			err = errors.Join(err, fmt.Errorf("%s is left out: %w", program.OneLine(f.claim()), doubt))
 			continue
 		}
@@ -131,13 +144,17 @@ func (c *Controller) checkLasts(ctx context.Context, f finding) error {
 	return nil
 }
 
-// checkSuccessor refuses to choose between two volumes of a claim if the newer one has begun empty. A workload makes such a
-// claim by itself, when its own was deleted or when it is deployed too early in a new cluster.
-func checkSuccessor(f finding, older []finding) error {
-	if f.state.Description.IsCopy || len(older) == 0 || older[0].claim() != f.claim() {
-		return nil
+// checkChoice refuses a state that the user has not named, if it may be the wrong one. A workload makes its claim anew, empty or
+// from a template, when its own was deleted or when it is deployed too early in a new cluster.
+func checkChoice(f finding, older []finding) error {
+	isOrigin := func(o finding) bool { return o.claim() == f.claim() && o.Volume == f.state.Description.Origin }
+	switch {
+	case len(older) > 0 && older[0].claim() == f.claim() && !slices.ContainsFunc(older, isOrigin):
+		return fmt.Errorf("it has %s, and the later %s, which has not begun with those data. Run 'urbd-csi recover' with one of these", older[0].Handle, f.Handle)
+	case f.state.IsDamaged:
+		return fmt.Errorf("its newest state %s is damaged. Run 'urbd-csi recover' with an earlier one, which 'urbd-csi backups' lists", f.Handle)
 	}
-	return fmt.Errorf("it has %s, and the later %s, which has begun empty. Run 'urbd-csi recover' with one of these", older[0].Handle, f.Handle)
+	return nil
 }
 
 // printNamespace leaves out one that exists, because "kubectl apply" would remove the labels that an earlier one has set.

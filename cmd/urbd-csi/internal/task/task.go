@@ -118,5 +118,5 @@ type Description struct {
 	Size   int64  `json:"size"`
 	FS     string `json:"fs,omitempty"` // It is empty for a raw block device.
 	Sector int    `json:"sector"`
-	IsCopy bool   `json:"copy,omitempty"` // The volume was filled from a state or from another volume, and has not begun empty.
+	Origin string `json:"origin,omitempty"` // The volume with whose data, or state, this one has begun.
 }
