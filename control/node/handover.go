@@ -22,7 +22,7 @@ import (
 // daemon, which then recovers as it does after a crash. That takes far longer than a slow link or disk does.
 const (
 	restPatience = 2 * time.Second  // It gives up when nothing has moved for so long,
-	longestRest  = 15 * time.Second // or after so long in all, which is within closePatience.
+	longestRest  = 10 * time.Second // or after so long in all. The peers of its other resources wait only 20 seconds for it.
 )
 
 // Prepare opens the ublk driver if an earlier daemon has left block devices. During an upgrade the new
@@ -176,7 +176,7 @@ type progress struct{ local, inFlight, pending uint64 }
 
 func progressOf(s *replication.Status) (p progress) {
 	for _, d := range s.Devices {
-		p.local += d.Used
+		p.local += d.LowerPend
 	}
 	for _, c := range s.Conns {
 		p.inFlight += c.APInFlight
