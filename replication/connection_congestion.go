@@ -54,7 +54,7 @@ func (p *PeerDevice) mayPullAhead() bool {
 	return false
 }
 
-// isNeededForQuorum reports whether the congestion policy would cost the volume its quorum. Writes then wait for the link,
+// isNeededForQuorum reports whether the congestion policy would cost a volume its quorum. Writes then wait for the link,
 // because without quorum they would wait for longer, and congest the link again when they are sent once more.
 func (p *PeerDevice) isNeededForQuorum() bool {
 	d := p.dev
@@ -62,7 +62,7 @@ func (p *PeerDevice) isNeededForQuorum() bool {
 		return false
 	}
 	if p.conn.net.OnCongestion == OCDisconnect {
-		return !d.quorateAmong(^p.conn.node())
+		return slices.ContainsFunc(d.c.vols, func(v *Device) bool { return v.quorate && !v.quorateAmong(^p.conn.node()) })
 	}
 	votes := d.votes(^nodes.Set(0), 0)
 	if i := slices.Index(votes, quorum.UpToDate); i >= 0 && p.vote(true, false) == quorum.UpToDate {

@@ -176,16 +176,35 @@ func TestCongestionDoesNotCostTheQuorum(t *testing.T) {
 				s.write(nA, 0, 1)
 				s.Run(Second)
 				s.cues["quorum is lost"] = func() { s.failf("the Primary has given up its quorum") }
-				var writes []*operation
-				for block := range 12 {
-					writes = append(writes, s.submit(nA, replication.OpWrite, block))
-				}
-				for _, w := range writes {
-					s.ends(w, 0)
-				}
+				s.writesAtOnce(nA)
 				delete(s.cues, "quorum is lost")
 				s.expect(s.Cover[c.left] == 1, "%q has happened %d times, want once", c.left, s.Cover[c.left])
 			}, async, suspending, c.shape, func(s *stage) { s.Conf.Net.OnCongestion, s.Conf.Net.CongFill = c.policy, 16 })
 		})
+	}
+}
+
+// A connection carries all volumes, so it stays for the sake of one that is not congested.
+func TestCongestionDoesNotCostTheQuorumOfAnotherVolume(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.do(nC, command{Kind: replication.CmdDetach, Vol: 1})
+		s.Run(5 * Second)
+		s.writesAtOnce(nA)
+		s.expect(s.conn(nA, nB).State == state.Connected, "the only other copy of the second volume was dropped")
+	}, async, suspending, twoVolumes, func(s *stage) {
+		s.Conf.Res.Quorum.Redundancy = replication.QuorumMajority
+		s.Conf.Net.OnCongestion, s.Conf.Net.CongFill = replication.OCDisconnect, 16
+	})
+}
+
+// writesAtOnce has twelve writes under way, and waits for them.
+func (s *stage) writesAtOnce(n int) {
+	var writes []*operation
+	for block := range 12 {
+		writes = append(writes, s.submit(n, replication.OpWrite, block))
+	}
+	for _, w := range writes {
+		s.ends(w, 0)
 	}
 }
