@@ -42,7 +42,7 @@ type question struct {
 	until   int64
 	isEnded bool // The shell has its Answer.
 
-	isByParting bool // Some of its blocks are not clean, so all of them have to be unchanged since the parting.
+	isByParting bool // Some of its blocks are not clean, or there is a third disk. So all have to be unchanged since the parting.
 }
 
 // Prospect says who can be asked next about blocks in doubt. Disks in sync come first.
@@ -67,10 +67,13 @@ func (c *Core) Prospect(vol uint16, doubt look.Doubt) (next look.Prospect) {
 		if nodes.Set(doubt.Asked)&p.conn.node() != 0 || !p.takesQuestions() {
 			continue
 		}
-		if counts := p.cleanCopies(doubt); counts != 0 && !p.repl.IsSource() && (next.Counts == 0 || next.IsTarget) {
-			next.Node, next.Counts, next.IsTarget = p.conn.peer, counts, false
-		} else if counts |= p.copiesOfTarget(doubt); counts != 0 && next.Counts == 0 {
-			next.Node, next.Counts, next.IsTarget = p.conn.peer, counts, true
+		// Beside a third disk a clean block is mended like rot, by a write that reaches all disks.
+		clean, parted := p.cleanCopies(doubt), p.copiesOfTarget(doubt)
+		isAsInSync := !p.repl.IsSource() || parted == 0 && p.hasThirdDisk(anyPeer)
+		if clean != 0 && isAsInSync && (next.Counts == 0 || next.IsTarget) {
+			next.Node, next.Counts, next.IsTarget = p.conn.peer, clean, false
+		} else if clean|parted != 0 && next.Counts == 0 {
+			next.Node, next.Counts, next.IsTarget = p.conn.peer, clean|parted, true
 		}
 	}
 	next.Final |= outside
@@ -137,10 +140,16 @@ func (p *PeerDevice) copiesOfTarget(doubt look.Doubt) uint64 {
 		return 0
 	}
 	return d.blocksWhere(doubt.First, doubt.Blocks, func(bit unit.Bit) bool {
-		wouldKeepOurs := func(q *PeerDevice) bool { return q != nil && q != p && !q.client() && !q.isSureToGet(bit) }
-		return p.mayBeAlike(bit) && (!p.isOwed(bit) || !slices.ContainsFunc(d.peerDevices(), wouldKeepOurs))
+		return p.mayBeAlike(bit) && !p.hasThirdDisk(func(q *PeerDevice) bool { return !q.isSureToGet(bit) })
 	})
 }
+
+// hasThirdDisk reports whether another peer is meant to have a disk, and meets a condition.
+func (p *PeerDevice) hasThirdDisk(meets func(*PeerDevice) bool) bool {
+	return slices.ContainsFunc(p.dev.peerDevices(), func(q *PeerDevice) bool { return q != nil && q != p && !q.client() && meets(q) })
+}
+
+func anyPeer(*PeerDevice) bool { return true }
 
 // isBeingWritten reports whether a write to the range may be on its way to one of the disks.
 func (d *Device) isBeingWritten(s look.Span) bool {
@@ -173,7 +182,7 @@ func (c *Core) onQuestion(ev *Event) {
 	q := &question{Question: *ev.Question, until: c.now + questionPatience}
 	if d != nil && n != nil && n.usable() {
 		q.p, q.session, q.store = d.peers[n.idx], n.session, d.store
-		q.isByParting = q.IsTarget && q.p != nil && q.p.cleanCopies(look.Doubt{First: q.First, Blocks: q.Counts}) != q.Counts
+		q.isByParting = q.IsTarget && q.p != nil && (q.p.hasThirdDisk(anyPeer) || q.p.cleanCopies(look.Doubt{First: q.First, Blocks: q.Counts}) != q.Counts)
 	}
 	if q.p == nil || !q.stillCounts() {
 		c.out.Answers = append(c.out.Answers, Answer{ev.Vol, look.Answer{ID: q.ID}})

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 )
 
@@ -125,6 +126,40 @@ func TestPrimaryAsksItsSourceAboutACleanBlock(t *testing.T) {
 		s.healAll()
 		s.hasNoRot()
 	})
+}
+
+// C has got the rot while B was away, and is away when A finds it out. The mend has to reach C too.
+func TestMendOfACleanBlockReachesAThirdDisk(t *testing.T) {
+	playUnmended(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.write(nA, inDoubt, 1)
+		s.Run(pagesAreKept)
+		s.secondary(nA)
+		for _, n := range []int{nA, nB} {
+			s.do(n, detaching)
+			s.attachAll()
+			s.isWhole()
+		}
+		s.primary(nA)
+		s.isolate(s.Nodes[nB])
+		s.write(nA, otherExtent, 100)
+		s.vol(nA).sums.forget(inDoubt)
+		s.rots(nA)
+		s.do(nC, command{Kind: replication.CmdInvalidate})
+		s.are(state.UpToDate, nC)
+		s.isolate(s.Nodes[nC])
+		s.Run(30 * Second)
+		s.link(nA, nB).Heal()
+		s.await("a resync", func() bool { return s.peer(nA, nB).Repl.Syncing() && s.peer(nB, nA).Repl.Syncing() })
+		s.submit(nA, replication.OpRead, inDoubt)
+		s.are(state.UpToDate, nB)
+		s.Run(30 * Second)
+		s.ends(s.submit(nA, replication.OpRead, inDoubt), 0)
+		before := s.written(nC)
+		s.healAll()
+		s.isWhole()
+		s.expect(s.written(nC) > before, "C keeps its copy")
+	}, roomElsewhere, slowly, allKeepSums)
 }
 
 // The crash of B marks the extents of its activity log, so the block is owed although both disks have its last write.

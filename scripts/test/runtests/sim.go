@@ -22,7 +22,7 @@ const (
 	sickDigest     = "b708b5f8d2e126e9"
 	rotDigest      = "9ba944400ac1fdca"
 	kernelsDigest  = "1ed63badb7c7c852"
-	sumsDigest     = "2f1b36662ca6f536"
+	sumsDigest     = "8a546ecaf36c3d94"
 	pairSumsDigest = "4e1b32bea4613eae"
 	defaultsDigest = "f5230ece444f039b"
 )
