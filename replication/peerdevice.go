@@ -99,6 +99,7 @@ type PeerDevice struct {
 
 	sentSect, recvSect uint64
 	pending            uint32      // Application requests that wait for the peer's ack.
+	finished           uint64      // Those that have ceased to wait.
 	unacked            uint32      // The peer's requests that we have not answered.
 	inFlight           unit.Sector // Sectors that were sent and not yet reported stable (ap_in_flight).
 	draining           bool        // We are a source that is about to go Ahead, and put off resync requests.

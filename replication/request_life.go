@@ -116,6 +116,7 @@ func (p *PeerDevice) count(r *Request, was, is rq) {
 		p.conn.waitAck()
 	case was&netPending != 0 && is&netPending == 0:
 		p.pending--
+		p.finished++
 		p.conn.gotAck()
 		if is.inFlight() && is&ackedStable == 0 {
 			p.conn.session.WriteDone(r.epoch)

@@ -106,6 +106,7 @@ type PeerDeviceStatus struct {
 	Sent       uint64 // sectors
 	Received   uint64
 	Pending    uint64
+	Finished   uint64 // How many requests have ceased to be Pending.
 	Unacked    uint64
 	OutOfSync  uint64 // The sectors that a resync owes, and OnlyFound.
 	RSTotal    uint64 // bits at the start of the resync
@@ -294,7 +295,7 @@ func (n *Connection) status() ConnStatus {
 
 func (p *PeerDevice) status() PeerDeviceStatus {
 	s := PeerDeviceStatus{Vol: int(p.dev.vol), BitmapUUID: p.gen().Bitmap, Sent: p.sentSect, Received: p.recvSect,
-		Pending: uint64(p.pending), Unacked: uint64(p.unacked), OutOfSync: p.weight() * 8}
+		Pending: uint64(p.pending), Finished: p.finished, Unacked: uint64(p.unacked), OutOfSync: p.weight() * 8}
 	s.show(p.object())
 	p.findingsStatus(&s)
 	if p.established() && p.conn.role == state.Primary && p.conn.sendsStandings() {

@@ -19,6 +19,7 @@ type resources struct {
 func (r *resources) Snapshot() []control.Resource { return r.all }
 func (r *resources) CheckVoteStore() error        { return nil }
 func (r *resources) CheckHungDisks() error        { return r.hung }
+func (r *resources) CheckSlowWrites() error       { return nil }
 func (r *resources) Reconnectable() error         { return r.why }
 
 func TestUpgradeKeepsConnections(t *testing.T) {

@@ -28,7 +28,8 @@ is resynchronised. A program that does not start, or fails before it serves, is
 taken out again. While a Primary elsewhere is synchronised from this node alone,
 it waits 10 s, and then refuses. It also refuses if a connection that is up now
 could not be made again, for example because a certificate has expired, if a
-Primary cannot store its vote, or if a hung disk would hold up the hand-over.
+Primary cannot store its vote, if a hung disk would hold up the hand-over, or if
+a peer needs more than 5 s for the writes that are under way.
 
 PROGRAM can be an older version, too. But nothing is handed over between
 versions that are more than one release apart: go by way of each release.
@@ -46,7 +47,7 @@ Options:
 type order struct {
 	Program  string
 	Dev, Ino uint64 // of the program, since the daemon may see other mounts
-	Force    bool   `json:",omitempty"` // It overrides the refusals for connections, votes and hung disks.
+	Force    bool   `json:",omitempty"` // It overrides the refusals for connections, votes, hung disks and slow writes.
 }
 
 type answer struct {
@@ -61,7 +62,7 @@ func upgrade(args []string, out, errs io.Writer) error {
 	f := flag.NewFlagSet("urbd upgrade", flag.ContinueOnError)
 	f.SetOutput(errs)
 	f.StringVar(&o.runDir, "run-dir", folders.Run, "The running daemon keeps its state in this folder.")
-	force := f.Bool("force", false, "Upgrade although connections could not be made again, or I/O would wait for a vote or a disk.")
+	force := f.Bool("force", false, "Upgrade although connections could not be made again, or I/O would wait for a vote, a disk or a resync.")
 	f.Usage = func() {
 		fmt.Fprint(errs, upgradeUsage)
 		f.PrintDefaults()
@@ -134,6 +135,7 @@ type served interface {
 	Reconnectable() error
 	CheckVoteStore() error
 	CheckHungDisks() error
+	CheckSlowWrites() error
 }
 
 // door is where the daemon hears of upgrades: a socket for root.
@@ -240,9 +242,9 @@ func (x *door) keepsConnections(o *order) error {
 	return wouldLose(why)
 }
 
-// keepsServing refuses an upgrade after which I/O would wait, for a vote to be stored or for a disk that hangs.
+// keepsServing refuses an upgrade after which I/O would wait, for a vote to be stored, a disk that hangs, or a resync.
 func (x *door) keepsServing(o *order) error {
-	why := errors.Join(x.node.CheckVoteStore(), x.node.CheckHungDisks())
+	why := errors.Join(x.node.CheckVoteStore(), x.node.CheckHungDisks(), x.node.CheckSlowWrites())
 	switch {
 	case why == nil:
 		return nil

@@ -13,16 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/internal/kept"
-	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
-)
-
-// When the daemon ends as planned, it waits for the requests under way. Those that it gives up on are issued again to the next
-// daemon, which then recovers as it does after a crash. That takes far longer than a slow link or disk does.
-const (
-	restPatience = 2 * time.Second  // It gives up when nothing has moved for so long,
-	longestRest  = 10 * time.Second // or after so long in all. The peers of its other resources wait only 20 seconds for it.
 )
 
 // Prepare opens the ublk driver if an earlier daemon has left block devices. During an upgrade the new
@@ -158,33 +150,6 @@ func (r *resource) handOver() {
 		r.log.Warn().Stringer("code", res.Code).Strs("info", res.Info).
 			Msg("I/O did not come to rest: the next daemon synchronises what the activity log names")
 	}
-}
-
-// awaitStandstill calls stands when the requests under way have made no progress for restPatience, unless ctx ends first.
-func (r *resource) awaitStandstill(ctx context.Context, stands func()) {
-	for last := progressOf(r.status()); pause.For(ctx, restPatience) == nil; {
-		now := progressOf(r.status())
-		if now == last {
-			stands()
-		}
-		last = now
-	}
-}
-
-// progress changes whenever our disk or a peer has done a request.
-type progress struct{ local, inFlight, pending uint64 }
-
-func progressOf(s *replication.Status) (p progress) {
-	for _, d := range s.Devices {
-		p.local += d.LowerPend
-	}
-	for _, c := range s.Conns {
-		p.inFlight += c.APInFlight
-		for _, d := range c.Devices {
-			p.pending += d.Pending
-		}
-	}
-	return p
 }
 
 // absentFor is how long the previous daemon's note that a peer was absent stays valid.

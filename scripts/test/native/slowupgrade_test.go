@@ -3,6 +3,7 @@ package native
 import (
 	"bytes"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -12,15 +13,17 @@ import (
 	"github.com/urbd/urbd/scripts/test/native/fault"
 )
 
-// Writes that need several seconds are waited for. An upgrade that left them would be a crash of the Primary, after which
+// Writes that need several seconds are waited for. A planned end that left them would be a crash of the Primary, after which
 // the peer is Inconsistent until all extents of the activity log are copied.
-func TestUpgradeWaitsForSlowWrites(t *testing.T) {
+func TestAPlannedEndWaitsForSlowWrites(t *testing.T) {
 	for name, x := range map[string]struct {
 		writes, length int
 		slowDown       func(*Node)
+		isRefused      bool
 	}{
-		"link": {20, 256 << 10, func(n *Node) { n.Degrade(lab.Netem{MBit: 8}) }},
-		"disk": {20, 4 << 10, func(n *Node) { n.Disk(0).Fault().Play(fault.Speed{Access: 250 * time.Millisecond, Depth: 1}) }},
+		"link":                {16, 256 << 10, func(n *Node) { n.Degrade(lab.Netem{MBit: 8}) }, false},
+		"far too slow a link": {16, 256 << 10, func(n *Node) { n.Degrade(lab.Netem{MBit: 2}) }, true},
+		"disk":                {20, 4 << 10, func(n *Node) { n.Disk(0).Fault().Play(fault.Speed{Access: 250 * time.Millisecond, Depth: 1}) }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := New(t, Options{DiskMB: 16, Faults: true, NoTimeouts: true})
@@ -47,7 +50,12 @@ func TestUpgradeWaitsForSlowWrites(t *testing.T) {
 				}
 				return nil
 			})
-			a.Upgrade()
+			if !x.isRefused {
+				a.Restart() // An upgrade would let these writes end first, and meet others.
+			} else if _, err := a.TryUpgrade(); err == nil || !strings.Contains(err.Error(), "for the writes under way") {
+				t.Errorf("the upgrade is not refused for the writes: %v", err)
+			}
+			a.Mend()
 			if err := writers.Wait(); err != nil {
 				t.Fatal(err)
 			}

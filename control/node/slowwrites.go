@@ -1,0 +1,78 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/urbd/urbd/internal/pause"
+	"github.com/urbd/urbd/replication"
+)
+
+// This file keeps a planned end of the daemon from cutting off the writes that a slow link or disk is still at work on.
+
+// When the daemon ends as planned, it waits for the requests under way. Those that it gives up on are issued again to the next
+// daemon, which then recovers as it does after a crash. That takes far longer than a slow link or disk does.
+const (
+	restPatience = 2 * time.Second  // It gives up when nothing has moved for so long,
+	longestRest  = 10 * time.Second // or after so long in all. The peers of its other resources wait only 20 seconds for it.
+)
+
+// CheckSlowWrites returns an error if a peer needs more than half of longestRest for the requests that it has now.
+// I/O goes on meanwhile.
+func (n *Node) CheckSlowWrites() error {
+	end, all := time.Now().Add(longestRest/2), n.resourceList()
+	before := make([]*replication.Status, len(all))
+	for i, r := range all {
+		before[i] = r.status()
+	}
+	for i, r := range all {
+		for owesAnswers(before[i], r.status()) {
+			if time.Now().After(end) {
+				return fmt.Errorf("a peer of %s needs more than %v for the writes under way, so the load has to fall first", r.name(), longestRest/2)
+			}
+			time.Sleep(10 * time.Millisecond)
+		}
+	}
+	return nil
+}
+
+// owesAnswers reports whether a peer is still at work on requests that it had before. Suspended I/O is no work.
+func owesAnswers(before, now *replication.Status) bool {
+	for i := range min(len(before.Conns), len(now.Conns)) {
+		was, is := before.Conns[i].Devices, now.Conns[i].Devices
+		for k := range min(len(was), len(is)) {
+			if is[k].Pending > 0 && is[k].Finished < was[k].Finished+was[k].Pending {
+				return !now.SuspNoData && !now.SuspFencing && !now.SuspQuorum
+			}
+		}
+	}
+	return false
+}
+
+// awaitStandstill calls stands when the requests under way have made no progress for restPatience, unless ctx ends first.
+func (r *resource) awaitStandstill(ctx context.Context, stands func()) {
+	for last := progressOf(r.status()); pause.For(ctx, restPatience) == nil; {
+		now := progressOf(r.status())
+		if now == last {
+			stands()
+		}
+		last = now
+	}
+}
+
+// progress changes whenever our disk or a peer has done a request.
+type progress struct{ atDisk, inFlight, finished uint64 }
+
+func progressOf(s *replication.Status) (p progress) {
+	for _, d := range s.Devices {
+		p.atDisk += d.LowerPend
+	}
+	for _, c := range s.Conns {
+		p.inFlight += c.APInFlight
+		for _, d := range c.Devices {
+			p.finished += d.Finished
+		}
+	}
+	return p
+}
