@@ -81,16 +81,19 @@ type viewSource struct{ view.Volume }
 
 func (v viewSource) Read(ctx context.Context, _ int, take func(*block.Batch) error) error {
 	buffer := view.Buffer(block.PerBatch * block.Size)
-	for offset := int64(0); offset < v.Size(); offset += int64(len(buffer)) {
+	for offset := int64(0); offset < v.Size(); {
 		length := min(int64(len(buffer)), v.Size()-offset)
-		extent, isHole, err := v.Extent(offset, length)
-		if err == nil && (!isHole || extent < length) {
+		extent, isHole, err := v.Extent(offset, v.Size()-offset)
+		if isHole && extent >= length {
+			length = extent - extent%length
+		} else if err == nil {
 			err = v.pass(buffer, offset, length, take)
 		}
 		if err = errors.Join(err, context.Cause(ctx)); err != nil {
 			return err
 		}
-		v.Release(offset + length)
+		offset += length
+		v.Release(offset)
 	}
 	return nil
 }
