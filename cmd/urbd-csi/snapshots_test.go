@@ -436,7 +436,7 @@ func TestLongRestoresOfMissingStates(t *testing.T) {
 func TestStoredForms(t *testing.T) {
 	for text, into := range map[string]any{
 		`{"namespace":"shop","claim":"data","class":"urbd","accessMode":"ReadWriteOnce","size":16777216,"fs":"ext4","sector":4096,"origin":"v"}`: &task.Description{},
-		`{"seconds":3600,"keep":{"last":3,"hourly":24,"daily":7,"weekly":0,"monthly":0},"since":1800000000}`:                                    &volume.Schedule{},
+		`{"seconds":3600,"keep":{"last":3,"hourly":24,"daily":7,"weekly":0,"monthly":0},"since":1800000000}`:                                     &volume.Schedule{},
 		`{"volume":"v","disposable":true,"snapshots":[{"name":"s","size":4,"node":"a","task":"K","cut":"2027-01-09T06:00:00.5Z","ready":true,"failure":"f","deleted":true,"repository":"R"}],` +
 			`"newest":"2027-01-09T06:00:00.5Z","sender":"a","unfit":"b","trouble":"t","repository":"R"}`: &volume.Archive{},
 	} {
