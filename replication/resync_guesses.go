@@ -27,7 +27,8 @@ func (d *Device) findGuesses() {
 
 func (p *PeerDevice) findGuesses() {
 	if d := p.dev; p.slot >= 0 {
-		d.guesses.Find(p.slot, p.marks(), d.store.Bits())
+		mayBeOfSecondary := d.c.isCluster() && p.gen().Bitmap == 0 && !d.store.OwesFullSync(int(p.conn.peer))
+		d.guesses.Find(p.slot, p.marks(), d.store.Bits(), mayBeOfSecondary)
 	}
 }
 

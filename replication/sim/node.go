@@ -266,6 +266,9 @@ func (n *Node) start(fx *replication.Effects) {
 		n.startMeta(fx.Meta[i])
 	}
 	for i := range fx.Disk {
+		if fx.Disk[i].Guessed != 0 {
+			n.w.Cover[guessIsOverwritten]++
+		}
 		n.startDisk(fx.Disk[i])
 	}
 	for _, x := range fx.Coming {
@@ -638,3 +641,6 @@ func streamIndex(s wire.Stream) int {
 	}
 	return 0
 }
+
+// guessIsOverwritten counts the writes of a resync before which the daemon would save the old block.
+const guessIsOverwritten = "a resync writes over a guess"

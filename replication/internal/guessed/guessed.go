@@ -5,7 +5,7 @@
 // The bitmap does not say where a bit came from, and another program may have applied the log. So the guesses are
 // recognised by their shape, and these invariants hold:
 //
-//  1. Only an attach after a crash has guesses. They are the extents that look as if they were marked as a whole.
+//  1. Only a crash leaves guesses, and an attach finds them. They are the extents that look as if they were marked as a whole.
 //  2. A block stops being a guess when it is known to have been written. What is not known for certain stays a guess.
 //  3. A peer's bitmap names written blocks only until ours may have been merged into it.
 //
@@ -37,6 +37,7 @@ type Bitmap interface {
 // Marks has the guesses of one disk. The zero value has none.
 type Marks struct {
 	hasCrashed bool
+	isWhole    bool // The disk is not a target.
 	isShared   bool // A peer's bitmap may have our guesses.
 	slots      map[int]*slot
 }
@@ -52,12 +53,15 @@ type slot struct {
 // after a crash, and a disk is not consistent while it is a target, so other flags mean that a resync may have begun.
 func AtAttach(f md.Flags) Marks {
 	const first = md.PrimaryInd | md.Consistent
-	return Marks{hasCrashed: f&(md.PrimaryInd|md.CrashedPrimary) != 0, isShared: f&first != first}
+	return Marks{hasCrashed: f&(md.PrimaryInd|md.CrashedPrimary) != 0, isWhole: f&md.Consistent != 0, isShared: f&first != first}
 }
 
 // Find looks for the guesses in a slot of so many bits.
-func (m *Marks) Find(index int, b Bitmap, bits unit.Bit) {
-	if !m.hasCrashed {
+//
+// The flags of a Secondary tell of its crash only at the first attach. mayBeOfSecondary says that the bits look like those of
+// such a crash: they count from no generation, as those of a write that a peer has missed would.
+func (m *Marks) Find(index int, b Bitmap, bits unit.Bit, mayBeOfSecondary bool) {
+	if !m.hasCrashed && !(mayBeOfSecondary && m.isWhole) {
 		return
 	}
 	s := &slot{written: map[unit.Bit]*[extentBits / 64]uint64{}}

@@ -40,7 +40,7 @@ func (b bitmap) set(first, end unit.Bit, to bool) {
 
 func found(f md.Flags, b bitmap) *Marks {
 	m := AtAttach(f)
-	m.Find(0, b, unit.Bit(len(b)))
+	m.Find(0, b, unit.Bit(len(b)), false)
 	return &m
 }
 
@@ -108,4 +108,15 @@ func TestAgainstASliceOfBits(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestBitsWithoutAGenerationOutlastTheFlagsOfACrash(t *testing.T) {
+	b := make(bitmap, 2*extentBits)
+	b.set(0, extentBits, true)
+	for flags, want := range map[md.Flags]bool{md.Consistent: true, 0: false} { // A target has no generation for its bits either.
+		m := AtAttach(flags)
+		if m.Find(0, b, unit.Bit(len(b)), true); m.Has(0, 5, 6) != want {
+			t.Errorf("with the flags %v the block is a guess: %v", flags, !want)
+		}
+	}
 }

@@ -16,15 +16,15 @@ import (
 const (
 	livesDigest    = "fc82107ded6457e0"
 	lives9Digest   = "0a9881370e3c1495"
-	clusterDigest  = "1b41c42b45a59db7"
-	aimedDigest    = "bc95ee43e209a633"
+	clusterDigest  = "2b27e18687d9191a"
+	aimedDigest    = "3bfa0cfb2bc291ba"
 	v08Digest      = "69a9eea6082a5cb4"
 	sickDigest     = "b708b5f8d2e126e9"
-	rotDigest      = "9ba944400ac1fdca"
-	kernelsDigest  = "1ed63badb7c7c852"
-	sumsDigest     = "8a546ecaf36c3d94"
+	rotDigest      = "96c598f79eead4c5"
+	kernelsDigest  = "59cbaf5228ac0732"
+	sumsDigest     = "f3129c05ffa35d5a"
 	pairSumsDigest = "4e1b32bea4613eae"
-	defaultsDigest = "f5230ece444f039b"
+	defaultsDigest = "fa75f6c2e2720de3"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
