@@ -38,7 +38,7 @@ func (s *stage) dieInMove(n int) {
 
 // The spare slot knows every block that was ever written. A disk of day 0 needs them, however long after the move it comes.
 func TestInterruptedMoveKeepsTheSpareSlot(t *testing.T) {
-	playPinned(t, 0x5dd690f3b2bbdcd4, 3, func(s *stage) {
+	playPinned(t, 0x8d8a294a85a77c80, 3, func(s *stage) {
 		s.use(nA, 0, 200)
 		s.Run(30 * Second)
 		s.kill(nB)
