@@ -74,7 +74,7 @@ func (a *app) runHandler(cmd *command) int {
 	if err != nil {
 		return a.runLastHandler(cmd.name, a.opts.targets[0], err)
 	}
-	if !a.opts.dryRun {
+	if !a.opts.dryRun && cmd.name != "disconnected" { // "down" causes that handler, and may have removed the note by now.
 		a.rememberHandlers([]target{t})
 		if a.registered() == "" { // The resource was destroyed since the daemon's call, and nobody else would remove the note.
 			lasthandlers.Remove(runDir, t.res.Name)

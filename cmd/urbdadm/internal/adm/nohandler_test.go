@@ -14,11 +14,14 @@ import (
 	"github.com/urbd/urbd/internal/ondisk/nohandler"
 )
 
-// A handler that still runs when its resource is destroyed leaves no note behind.
+// A handler that still runs when its resource is destroyed, or has been taken down, leaves no note behind.
 func TestHandlerOfDestroyedResource(t *testing.T) {
 	t.Setenv("__DRBD_NODE__", "alpha")
 	argv0, _ := fakeTools(t, "")
-	for _, isDestroyed := range []bool{false, true} {
+	for _, c := range []struct {
+		handler                 string
+		isDestroyed, leavesNote bool
+	}{{"after-resync-target", false, true}, {"after-resync-target", true, false}, {"disconnected", false, false}} {
 		ownRunDir(t)
 		pipe := filepath.Join(t.TempDir(), "conf")
 		if err := errors.Join(syscall.Mkfifo(pipe, 0o600), os.Symlink(pipe, linkOf("r1"))); err != nil {
@@ -27,21 +30,21 @@ func TestHandlerOfDestroyedResource(t *testing.T) {
 		written := make(chan error)
 		go func() {
 			f, err := os.OpenFile(pipe, os.O_WRONLY, 0) // It waits until the handler reads its configuration.
-			if err == nil && isDestroyed {
+			if err == nil && c.isDestroyed {
 				err = os.Remove(linkOf("r1"))
 			}
 			_, errWrite := f.WriteString("resource r1 { device minor 1; on alpha { address 10.0.0.1:1; } on beta { address 10.0.0.2:1; } }")
 			written <- errors.Join(err, errWrite, f.Close())
 		}()
 		a := &app{stdout: t.Output(), stderr: t.Output()}
-		if code := a.main([]string{argv0, "disconnected", "r1"}); code != 0 {
+		if code := a.main([]string{argv0, c.handler, "r1"}); code != 0 {
 			t.Fatalf("the handler ends with %d", code)
 		}
 		if err := <-written; err != nil {
 			t.Fatal(err)
 		}
-		if note := lasthandlers.Read(runDir, "r1"); (note == nil) != isDestroyed {
-			t.Errorf("destroyed: %v, and the note is %+v", isDestroyed, note)
+		if note := lasthandlers.Read(runDir, "r1"); (note != nil) != c.leavesNote {
+			t.Errorf("after %+v the note is %+v", c, note)
 		}
 	}
 }
