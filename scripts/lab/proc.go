@@ -132,6 +132,21 @@ func (p *Proc) Signal(sig syscall.Signal) {
 	}
 }
 
+// Freeze stops the process, and waits until all its threads stand still. They may run on for a while after the signal.
+func (p *Proc) Freeze() {
+	p.node.lab.t.Helper()
+	p.Signal(syscall.SIGSTOP)
+	Eventually(p.node.lab.t, 20*time.Second, p.name+" stands still", func() error {
+		threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", p.Pid()))
+		for _, thread := range threads {
+			if text, err := os.ReadFile(thread); err == nil && !strings.Contains(string(text), "State:\tT") { // It may have ended.
+				return fmt.Errorf("%s is not stopped", filepath.Dir(thread))
+			}
+		}
+		return err
+	})
+}
+
 // Kill is kill -9, and waits until the process is gone.
 func (p *Proc) Kill() {
 	p.node.lab.t.Helper()

@@ -189,7 +189,7 @@ func TestAnOlderCopyLosesAlthoughItFits(t *testing.T) {
 	}
 	t.Run("protocol A", func(t *testing.T) {
 		c, _, beta := storedPair(t, native.Options{Protocol: "A", NoTimeouts: true})
-		beta.Daemon().Signal(unix.SIGSTOP)
+		beta.Daemon().Freeze()
 		write(t, c, 0, mib, newer)
 		cutPower(c, func() { diskHas(t, mib, pattern(mib, block), beta) })
 		up(t, c)
