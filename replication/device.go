@@ -130,7 +130,7 @@ type beforePromotion struct {
 
 // sizing9 is a volume's state in resizes that are made by a transaction.
 type sizing9 struct {
-	own       *proposal // The resize that an administrator of this node waits for.
+	own       *proposal // The resize that this node proposes.
 	measuring bool      // The shell is measuring the backing device for another node's resize.
 }
 
@@ -142,6 +142,7 @@ type proposal struct {
 	text  string
 	then  func(state.RV, string)
 
+	isUnasked   bool // No administrator waits for it, and it gives way to the resize of another node.
 	skipsResync bool // The running transaction has wire.DDSFIfZeroed.
 	needsResync bool // Such a transaction has been refused.
 }

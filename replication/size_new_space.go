@@ -208,8 +208,14 @@ func (d *Device) growIfAllHaveRoom() {
 	}
 	d.place.sizesTold = false
 	if room > d.size && d.anyMember(func(p *PeerDevice) bool { return !p.client() }) {
-		d.propose(&Command{Kind: CmdResize, Vol: int(d.vol), Size: d.userSize}, d.growthEnded)
+		d.proposeGrowth()
 	}
+}
+
+// proposeGrowth proposes a resize that no administrator waits for.
+func (d *Device) proposeGrowth() {
+	d.sizing.own = &proposal{cmd: &Command{Kind: CmdResize, Vol: int(d.vol), Size: d.userSize}, then: d.growthEnded, isUnasked: true}
+	d.prepareWhenFree(d.sizing.own)
 }
 
 // A growth that was refused is proposed again growthTries times. The pause, in nanoseconds, doubles each time.
@@ -218,7 +224,7 @@ const (
 	growthPause = 50e6
 )
 
-// growthEnded handles the result of a resize that growIfAllHaveRoom has proposed. If a node has refused, for
+// growthEnded handles the result of a resize that proposeGrowth has proposed. If a node has refused, for
 // example because it is in a resync with a third node, the resize is proposed again later.
 func (d *Device) growthEnded(rv state.RV, _ string) {
 	pl := &d.place

@@ -39,7 +39,16 @@ func (d *Device) beingResized() bool {
 func (d *Device) propose(cmd *Command, then func(state.RV, string)) {
 	d.c.when(func() bool { return d.sizing.own == nil }, func() {
 		d.sizing.own = &proposal{cmd: cmd, then: then}
-		d.c.when(d.c.nine.free, d.prepareResize)
+		d.prepareWhenFree(d.sizing.own)
+	})
+}
+
+// prepareWhenFree begins the transaction of w when no other one runs, unless w has ended by then.
+func (d *Device) prepareWhenFree(w *proposal) {
+	d.c.when(d.c.nine.free, func() {
+		if d.sizing.own == w {
+			d.prepareResize()
+		}
 	})
 }
 
@@ -189,6 +198,10 @@ func (c *Core) tryResize(m *twopc.Message) twopc.Vote {
 	id, d := m.ID, c.device(m.Change.Volume)
 	if d != nil {
 		d.stuck, d.ready.isZeroing = false, false
+		// Our disk is not measured while we have a proposal, because an administrator's command has just done that.
+		if w := d.sizing.own; w != nil && w.isUnasked {
+			d.proposed(state.SSConcurrentStChg, "")
+		}
 	}
 	if d != nil && c.cfg.AskSize && d.disk >= state.Inconsistent && !d.bitmapInUse() && !d.store.IsMoving() && d.sizing == (sizing9{}) {
 		d.sizing.measuring = true
@@ -280,7 +293,7 @@ func (c *Core) resizeEnded(o *twopc.Out) {
 		d.proposed(ResizeLater, "")
 	case o.Kind == twopc.Abort && (o.Why == twopc.Retry || w.skipsResync && w.needsResync):
 		w.tries = min(w.tries+1, 5)
-		c.whenOrAt(c.now+int64(c.random()%1e8)<<w.tries, func() bool { return false }, func() { c.when(c.nine.free, d.prepareResize) })
+		c.whenOrAt(c.now+int64(c.random()%1e8)<<w.tries, func() bool { return false }, func() { d.prepareWhenFree(w) })
 	default:
 		d.proposed(w.rv, w.text)
 	}

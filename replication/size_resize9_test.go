@@ -36,3 +36,32 @@ func TestResizeVoteWaitsForMove(t *testing.T) {
 		t.Errorf("%d sectors, %d on disk, %d bits, answer %v", d.size, d.store.Size(), r.p().weight(), r.replies[id])
 	}
 }
+
+// A growth that the node has proposed by itself, and that waits for its next try, must not keep the disk from being measured.
+// The vote would have the old room, and the administrator's resize would succeed without a growth.
+func TestResizeIsMeasuredWhileOwnGrowthWaits(t *testing.T) {
+	const size = 2 * twinBits * unit.SectorsPerBit
+	w := newNines(t)
+	r := &rig{t: t, c: w.b.c, now: w.b.now, replies: map[uint64]state.RV{}, answers: map[uint64]int{}, kinds: map[uint64]CmdKind{}}
+	r.c.cfg.AskSize = true
+	r.d().proposeGrowth()
+	r.step(Event{Kind: EvTick})
+	own := r.last(wire.PTwoPCPrepRsz)
+	if own == nil {
+		t.Fatal("the node has proposed no growth")
+	}
+	r.control(wire.Packet{Code: wire.PTwoPCRetry, Vote: &wire.TwoPCReply{TID: own.TwoPC.TID, Initiator: uint32(own.TwoPC.Initiator)}})
+	if r.last(wire.PTwoPCAbort) == nil {
+		t.Fatal("the growth was not put off")
+	}
+
+	ask := &wire.TwoPC{TID: 7, Target: wire.NoNode}
+	r.data(wire.Packet{Code: wire.PTwoPCPrepRsz, TwoPC: ask})
+	if k := r.last(wire.PTwoPCYes); k != nil {
+		t.Fatalf("it has offered %d sectors before the disk was measured", k.Vote.Weak)
+	}
+	r.command(Command{Kind: CmdResize, Asked: true, Capacity: r.capacityOf(size)})
+	if k := r.last(wire.PTwoPCYes); k == nil || k.Vote.Weak != uint64(size) {
+		t.Fatalf("vote %+v", k)
+	}
+}

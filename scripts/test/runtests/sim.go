@@ -17,7 +17,7 @@ const (
 	livesDigest    = "fc82107ded6457e0"
 	lives9Digest   = "0a9881370e3c1495"
 	clusterDigest  = "2b27e18687d9191a"
-	aimedDigest    = "3bfa0cfb2bc291ba"
+	aimedDigest    = "b3d18fedb39130df"
 	v08Digest      = "69a9eea6082a5cb4"
 	sickDigest     = "b708b5f8d2e126e9"
 	rotDigest      = "96c598f79eead4c5"
