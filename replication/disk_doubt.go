@@ -117,7 +117,7 @@ func (p *PeerDevice) cleanCopies(doubt look.Doubt) uint64 {
 
 // resyncKnowsAllDifferences reports whether a resync with the peer runs, and the disks are equal wherever neither node has a
 // bit. The resync itself relies on that, because the target becomes UpToDate with those blocks as they are. A write of a
-// third node is marked only some time after it has missed a disk, so no third node may be writing.
+// third node is marked only some time after it has missed a disk, but until then it counts as under way (isBeingWritten).
 func (p *PeerDevice) resyncKnowsAllDifferences() bool {
 	if !p.repl.Syncing() || p.slot < 0 {
 		return false
@@ -127,8 +127,7 @@ func (p *PeerDevice) resyncKnowsAllDifferences() bool {
 	if p.repl.IsTarget() {
 		source, target = target, source
 	}
-	thirdWriters := (d.scene().primaries | d.place.writers) &^ (d.c.self() | p.conn.node())
-	return source == state.UpToDate && target == state.Inconsistent && thirdWriters == 0
+	return source == state.UpToDate && target == state.Inconsistent
 }
 
 // copiesOfTarget returns the blocks of a doubt of which the target of our resync has a copy that may take the place of ours.

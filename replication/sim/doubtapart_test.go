@@ -227,3 +227,58 @@ func TestOlderCopyLosesToAWriteFromBeforeTheParting(t *testing.T) {
 		})
 	}
 }
+
+// The Primary has no disk, and reads from the source of a resync.
+func TestServerAsksItsTargetAboutACleanBlock(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nC)
+		s.write(nC, inDoubt, 1)
+		s.Run(pagesAreKept)
+		s.secondary(nC)
+		for _, n := range []int{nA, nB} {
+			s.do(n, detaching)
+			s.attachAll()
+			s.isWhole()
+		}
+		s.primary(nC)
+		s.isolate(s.Nodes[nB])
+		s.write(nC, otherExtent, 100)
+		s.rotsInDoubt(nA)
+		s.healAll()
+		isRunning := func() bool { return s.peer(nA, nB).Repl.Syncing() && s.peer(nB, nA).Repl.Syncing() }
+		s.await("a resync", isRunning)
+		s.ends(s.submit(nC, replication.OpRead, inDoubt), 0)
+		s.expect(isRunning(), "the resync has ended too early")
+		s.expect(s.Cover[rotGetsPast] == 0, "rot is served")
+		s.secondary(nC)
+		s.hasNoRot()
+	}, majority, clients(nC), roomElsewhere, slowly, allKeepSums)
+}
+
+// B misses a write of the Primary during its resync, and A has not heard of that yet. The older copy fits its checksum, and the
+// copy of A has none.
+func TestOlderCopyLosesToAWriteOfAThirdNode(t *testing.T) {
+	for _, pause := range []int64{0, Second, 30 * Second} {
+		play(t, 3, func(s *stage) {
+			s.primary(nC)
+			s.write(nC, inDoubt, 1)
+			s.Run(pagesAreKept)
+			s.secondary(nC)
+			s.primary(nC)
+			s.isolate(s.Nodes[nB])
+			s.write(nC, otherExtent, 100)
+			s.healAll()
+			s.await("a resync", func() bool { return s.peer(nA, nB).Repl.Syncing() && s.peer(nB, nA).Repl.Syncing() })
+			s.link(nB, nC).Cut()
+			write := s.submit(nC, replication.OpWrite, inDoubt)
+			s.Run(Second/10 + pause)
+			s.vol(nA).sums.forget(inDoubt)
+			s.ends(s.submit(nC, replication.OpRead, inDoubt), 0)
+			s.ends(write, 0)
+			s.healAll()
+			s.isWhole()
+			s.ends(s.submit(nC, replication.OpRead, inDoubt), 0)
+			s.expect(s.Cover[copyIsTaken] == 0, "the older copy has won")
+		}, majority, clients(nC), roomElsewhere, slowly, allKeepSums)
+	}
+}
