@@ -37,6 +37,9 @@ func (d *Device) beingResized() bool {
 // propose asks the cluster for an administrator's resize, and calls then with the answer. It waits for a
 // proposal that was made while the meta data were moved for this one.
 func (d *Device) propose(cmd *Command, then func(state.RV, string)) {
+	if w := d.sizing.own; w != nil {
+		w.isUnasked = false // The shell can measure nothing for another node while this command waits.
+	}
 	d.c.when(func() bool { return d.sizing.own == nil }, func() {
 		d.sizing.own = &proposal{cmd: cmd, then: then}
 		d.prepareWhenFree(d.sizing.own)
