@@ -131,16 +131,24 @@ func (p *PeerDevice) resyncKnowsAllDifferences() bool {
 }
 
 // copiesOfTarget returns the blocks of a doubt of which the target of our resync has a copy that may take the place of ours.
-// Every third disk has to get that copy too.
+// Every third disk has to get that copy too. But a block that the resync is going to overwrite also counts if the two copies can
+// differ only by damage. That is so if we have parted from the target as the Primary, because each write that was under way
+// then counts as a change.
 func (p *PeerDevice) copiesOfTarget(doubt look.Doubt) uint64 {
 	d := p.dev
 	isSource := p.repl.IsSource() || p.repl == state.Established && d.c.inUse() // The offer of a Primary may be yet to come.
 	if p.likeness != wasAlike || !isSource || d.disk != state.UpToDate {
 		return 0
 	}
+	wereEqual := d.parting.LostAsPrimary&p.conn.node() != 0 && !d.parting.IsOfAttach
 	return d.blocksWhere(doubt.First, doubt.Blocks, func(bit unit.Bit) bool {
-		return p.mayBeAlike(bit) && !p.hasThirdDisk(func(q *PeerDevice) bool { return !q.isSureToGet(bit) })
+		return p.mayBeAlike(bit) && (wereEqual && p.isOwed(bit) || p.thirdDisksGet(bit))
 	})
+}
+
+// thirdDisksGet reports whether each other disk is sure to get a block from us.
+func (p *PeerDevice) thirdDisksGet(bit unit.Bit) bool {
+	return !p.hasThirdDisk(func(q *PeerDevice) bool { return !q.isSureToGet(bit) })
 }
 
 // hasThirdDisk reports whether another peer is meant to have a disk, and meets a condition.

@@ -41,7 +41,9 @@ func (r *peerReq) acceptsOffer(stored []byte) bool {
 	if stored != nil {
 		return r.p.dev.c.preqs.sums[r.idx].is(stored)
 	}
-	return r.id == idOfUnchangedOffer && r.p.copiesOfTarget(look.Doubt{First: uint64(unit.BitOf(r.sector)), Blocks: 1}) != 0
+	// Nobody vouches for an offer, so it may be damaged. A third disk that has the block knows better.
+	bit := unit.BitOf(r.sector)
+	return r.id == idOfUnchangedOffer && r.p.copiesOfTarget(look.Doubt{First: uint64(bit), Blocks: 1}) != 0 && r.p.thirdDisksGet(bit)
 }
 
 // offerOwnCopy repeats as an offer a request for one block that the source could not read, and reports whether it does.

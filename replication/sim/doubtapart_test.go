@@ -162,6 +162,25 @@ func TestMendOfACleanBlockReachesAThirdDisk(t *testing.T) {
 	}, roomElsewhere, slowly, allKeepSums)
 }
 
+// The crash of B marks the block only between A and B, so C is not owed it.
+func TestResyncSpreadsNoRotWhileAThirdDiskIsAway(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.write(nA, inDoubt, 1)
+		s.Run(pagesAreKept)
+		s.write(nA, inDoubt+1, 1)
+		s.powerOff(nB)
+		s.write(nA, inDoubt+2, 1)
+		s.isolate(s.Nodes[nC])
+		s.rotsInDoubt(nA)
+		s.start(nB)
+		s.are(state.UpToDate, nB)
+		s.expect(s.Cover[rotGetsPast] == 0, "rot is sent")
+		s.healAll()
+		s.hasNoRot()
+	}, suspending, allKeepSums)
+}
+
 // The crash of B marks the extents of its activity log, so the block is owed although both disks have its last write.
 func TestResyncOfACrashedSecondarySpreadsNoRot(t *testing.T) {
 	for _, losesPower := range []bool{false, true} {
@@ -280,5 +299,35 @@ func TestOlderCopyLosesToAWriteOfAThirdNode(t *testing.T) {
 			s.ends(s.submit(nC, replication.OpRead, inDoubt), 0)
 			s.expect(s.Cover[copyIsTaken] == 0, "the older copy has won")
 		}, majority, clients(nC), roomElsewhere, slowly, allKeepSums)
+	}
+}
+
+// A cannot read the block, and has no checksum of it. Nothing shows that the copy of B is damaged, so the one of C has to count.
+func TestDamagedOfferLosesToAThirdDisk(t *testing.T) {
+	for name, isAway := range map[string]bool{"in sync": false, "away": true} {
+		t.Run(name, func(t *testing.T) {
+			playUnmended(t, 3, func(s *stage) {
+				copyOn := func(n int) uint64 { return s.vol(n).disk.now.data[inDoubt*unit.SectorsPerBit] }
+				s.primary(nA)
+				s.write(nA, inDoubt, 1)
+				s.Run(pagesAreKept)
+				if isAway {
+					s.cut(nC, nA, nB)
+					s.Run(30 * Second)
+				}
+				s.write(nA, inDoubt+1, 1)
+				good := copyOn(nA)
+				s.powerOff(nB)
+				s.write(nA, inDoubt+2, 1)
+				s.vol(nA).sums.forget(inDoubt)
+				s.spoil(nA, inDoubt)
+				s.damage(nB, inDoubt)
+				s.start(nB)
+				s.Run(60 * Second)
+				s.healAll()
+				s.isWhole()
+				s.expect(copyOn(nA) == good && copyOn(nB) == good && copyOn(nC) == good, "the damage has spread")
+			}, func(s *stage) { s.Conf.Res.Quorum.Nodes = 0 }, allKeepSums)
+		})
 	}
 }
