@@ -119,5 +119,5 @@ func TestResyncAfterPrimaryCrash(t *testing.T) {
 }
 
 // resyncNeverYields is for a test that waits for a resync beside a load. On a busy machine the resync would give way to
-// that load, down to 250 KiB/s.
+// that load, down to 250 KiB/s. Under 0.5 and earlier releases it may get slower still.
 const resyncNeverYields = "c-min-rate 0;"

@@ -144,7 +144,7 @@ func TestWeakSecrets(t *testing.T) {
 // 0.4 has not checked a secret without cram-hmac-alg. Its connections outlast all upgrades under load, and are encrypted then.
 func TestUpgradeWithSecretsThatDiffer(t *testing.T) {
 	released := versionIn(native.Release(t, gotool.Release04)).daemon
-	o := native.Options{Nodes: hosts[:3], DiskMB: diskMB, Program: released, Net: `shared-secret "one";`, More: majority}
+	o := native.Options{Nodes: hosts[:3], DiskMB: diskMB, Program: released, Net: `shared-secret "one";`, Disk: resyncNeverYields, More: majority}
 	r := &rolling{t: t, Cluster: native.New(t, o), checkSameRecord: func() {}}
 	replaceInConfig(r.Nodes[0], `"one"`, `"two"`)
 	r.Nodes[0].Run("urbdadm", "adjust", r0)

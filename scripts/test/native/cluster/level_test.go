@@ -30,7 +30,7 @@ func TestPeerOf05AgreesOnAllItsFeatures(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Setenv("URBD_PAIR_LEVEL", c.pairLevel)
-			cluster, old, ours := two(t, native.Options{Program: released, Net: c.net, Checksums: true})
+			cluster, old, ours := two(t, native.Options{Program: released, Net: c.net, Disk: resyncNeverYields, Checksums: true})
 			size := old.Figures(0).Size
 			old.Run("urbdadm", "primary", r0)
 			var load native.Load

@@ -90,7 +90,7 @@ func TestNoOptions_Upgrade(t *testing.T) {
 func rollingUpgradeWithoutOptions(t *testing.T, released string) {
 	for layout, o := range map[string]native.Options{"pair": {}, "cluster": {Nodes: hosts[:3], Diskless: hosts[2:3]}} {
 		t.Run(layout, func(t *testing.T) {
-			o.Program, o.DiskMB, o.LastingVotes = released, diskMB, true
+			o.Program, o.DiskMB, o.Disk, o.LastingVotes = released, diskMB, resyncNeverYields, true
 			r := &rolling{Cluster: native.New(t, o), t: t, checkSameRecord: func() {}}
 			r.promote(0)
 			r.startLoad(0)
