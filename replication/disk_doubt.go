@@ -68,7 +68,7 @@ func (c *Core) Prospect(vol uint16, doubt look.Doubt) (next look.Prospect) {
 			continue
 		}
 		// Beside a third disk a clean block is mended like rot, by a write that reaches all disks.
-		clean, parted := p.cleanCopies(doubt), p.copiesOfTarget(doubt)
+		clean, parted := p.cleanCopies(doubt), p.copiesOfTarget(doubt, (*PeerDevice).canBeMadeToGet)
 		isAsInSync := !p.repl.IsSource() || parted == 0 && p.hasThirdDisk(anyPeer)
 		if clean != 0 && isAsInSync && (next.Counts == 0 || next.IsTarget) {
 			next.Node, next.Counts, next.IsTarget = p.conn.peer, clean, false
@@ -96,6 +96,11 @@ func (p *PeerDevice) isOwed(bit unit.Bit) bool { return p.slot >= 0 && p.marks()
 // turn out equal, which they cannot after an attach.
 func (p *PeerDevice) isSureToGet(bit unit.Bit) bool {
 	return p.isOwed(bit) && (p.repl.IsSource() || p.dev.parting.IsOfAttach)
+}
+
+// canBeMadeToGet also allows for a block that is yet to be marked, if the peer is away and a resync with it is due anyway.
+func (p *PeerDevice) canBeMadeToGet(bit unit.Bit) bool {
+	return p.isSureToGet(bit) || p.dev.parting.IsOfAttach && p.repl == state.Off && p.slot >= 0 && p.weight() > 0
 }
 
 func (p *PeerDevice) takesQuestions() bool {
@@ -131,10 +136,10 @@ func (p *PeerDevice) resyncKnowsAllDifferences() bool {
 }
 
 // copiesOfTarget returns the blocks of a doubt of which the target of our resync has a copy that may take the place of ours.
-// Every third disk has to get that copy too. But a block that the resync is going to overwrite also counts if the two copies can
-// differ only by damage. That is so if we have parted from the target as the Primary, because each write that was under way
-// then counts as a change.
-func (p *PeerDevice) copiesOfTarget(doubt look.Doubt) uint64 {
+// Every third disk has to get that copy too, which gets decides. But a block that the resync is going to overwrite also counts if
+// the two copies can differ only by damage. That is so if we have parted from the target as the Primary, because each write that
+// was under way then counts as a change.
+func (p *PeerDevice) copiesOfTarget(doubt look.Doubt, gets func(*PeerDevice, unit.Bit) bool) uint64 {
 	d := p.dev
 	isSource := p.repl.IsSource() || p.repl == state.Established && d.c.inUse() // The offer of a Primary may be yet to come.
 	if p.likeness != wasAlike || !isSource || d.disk != state.UpToDate {
@@ -142,13 +147,8 @@ func (p *PeerDevice) copiesOfTarget(doubt look.Doubt) uint64 {
 	}
 	wereEqual := d.parting.LostAsPrimary&p.conn.node() != 0 && !d.parting.IsOfAttach
 	return d.blocksWhere(doubt.First, doubt.Blocks, func(bit unit.Bit) bool {
-		return p.mayBeAlike(bit) && (wereEqual && p.isOwed(bit) || p.thirdDisksGet(bit))
+		return p.mayBeAlike(bit) && (wereEqual && p.isOwed(bit) || !p.hasThirdDisk(func(q *PeerDevice) bool { return !gets(q, bit) }))
 	})
-}
-
-// thirdDisksGet reports whether each other disk is sure to get a block from us.
-func (p *PeerDevice) thirdDisksGet(bit unit.Bit) bool {
-	return !p.hasThirdDisk(func(q *PeerDevice) bool { return !q.isSureToGet(bit) })
 }
 
 // hasThirdDisk reports whether another peer is meant to have a disk, and meets a condition.
@@ -176,8 +176,10 @@ func (q *question) stillCounts() bool {
 		return false
 	case q.WantsData && bits.OnesCount64(uint64(p.dev.scene().primaries)) > 1:
 		return false // A write that has lost a conflict is on one disk until it is repeated, so a difference proves nothing.
+	case q.isByParting && q.WantsData:
+		return p.copiesOfTarget(doubt, (*PeerDevice).isSureToGet) == q.Counts
 	case q.isByParting:
-		return p.copiesOfTarget(doubt) == q.Counts
+		return p.copiesOfTarget(doubt, (*PeerDevice).canBeMadeToGet) == q.Counts
 	}
 	return p.cleanCopies(doubt) == q.Counts
 }
@@ -186,17 +188,45 @@ func (q *question) stillCounts() bool {
 // about each block alone.
 func (c *Core) onQuestion(ev *Event) {
 	d, n := c.device(ev.Vol), c.connOf(ev.Question.Node)
-	q := &question{Question: *ev.Question, until: c.now + questionPatience}
+	q := &question{Question: *ev.Question}
 	if d != nil && n != nil && n.usable() {
 		q.p, q.session, q.store = d.peers[n.idx], n.session, d.store
 		q.isByParting = q.IsTarget && q.p != nil && (q.p.hasThirdDisk(anyPeer) || q.p.cleanCopies(look.Doubt{First: q.First, Blocks: q.Counts}) != q.Counts)
 	}
+	vol := ev.Vol
+	if q.isByParting && q.WantsData && q.oweToThirdDisks() {
+		c.when(func() bool { return d.place.marksBeingSaved == 0 }, func() { c.ask(vol, q) })
+		return
+	}
+	c.ask(vol, q)
+}
+
+// oweToThirdDisks marks the blocks that the target's data may replace toward each third disk. It reports whether bits are being
+// stored, which has to end before a block is replaced.
+func (q *question) oweToThirdDisks() bool {
+	d := q.p.dev
+	for _, third := range d.peerDevices() {
+		if third == nil || third == q.p || third.client() {
+			continue
+		}
+		isNewlyOwed := func(bit unit.Bit) bool {
+			return !third.isOwed(bit) && third.canBeMadeToGet(bit) && third.setOutOfSync(bit.Sector(), unit.SectorsPerBit) > 0
+		}
+		if d.blocksWhere(q.First, q.Counts, isNewlyOwed) != 0 {
+			d.saveMarks()
+		}
+	}
+	return d.place.marksBeingSaved > 0
+}
+
+// ask sends a question, or gives the shell an empty answer if the peer's copies do not count.
+func (c *Core) ask(vol uint16, q *question) {
 	if q.p == nil || !q.stillCounts() {
-		c.out.Answers = append(c.out.Answers, Answer{ev.Vol, look.Answer{ID: q.ID}})
+		c.out.Answers = append(c.out.Answers, Answer{vol, look.Answer{ID: q.ID}})
 		return
 	}
 	c.looks.serial = (c.looks.serial + 1) & genMask
-	q.serial, c.questions = c.looks.serial, append(c.questions, q)
+	q.serial, q.until, c.questions = c.looks.serial, c.now+questionPatience, append(c.questions, q)
 	flags, s := lookFlags(look.AskOpinion), q.span()
 	if q.WantsData {
 		flags = lookFlags(look.AskData)

@@ -115,12 +115,30 @@ func (r *peerReq) isUnchangedSinceParting() bool {
 func (d *Device) noteWritesSinceParting() {
 	d.parting.HasCache = d.parting.HasCache || d.c.resuming
 	writers := d.scene().primaries&^d.c.self() | d.place.writers&^d.parting.Writer
-	d.parting.HasMetWriter = d.parting.HasMetWriter || writers != 0
+	if d.parting.IsKnown() && !d.parting.HasMetWriter {
+		d.parting.HasMetWriter = writers&^d.laterWriters(writers) != 0
+	}
 	for i := range d.c.out.Disk {
 		if io := &d.c.out.Disk[i]; io.Vol == d.vol && io.Op != OpRead && io.Op != OpFlush {
 			d.noteUseSinceParting(io.Sector, unit.SectorsOf(uint64(io.Bytes)))
 		}
 	}
+}
+
+// laterWriters returns the nodes that can have become Primary only after the parting, so that we have seen all that they have
+// written and read. Beside a third disk there are none, because they may have read from that one.
+func (d *Device) laterWriters(writers nodes.Set) nodes.Set {
+	otherDisks := 0
+	for _, p := range d.peerDevices() {
+		switch {
+		case p == nil:
+		case !p.client():
+			otherDisks++
+		case p.established() && p.conn.role == state.Secondary:
+			d.parting.Secondaries |= p.conn.node() &^ writers
+		}
+	}
+	return d.parting.Secondaries.If(otherDisks == 1)
 }
 
 // noteUseSinceParting follows a write, or a read of an application. Only that ends the parting from a disk in sync, because two

@@ -43,7 +43,8 @@ func (r *peerReq) acceptsOffer(stored []byte) bool {
 	}
 	// Nobody vouches for an offer, so it may be damaged. A third disk that has the block knows better.
 	bit := unit.BitOf(r.sector)
-	return r.id == idOfUnchangedOffer && r.p.copiesOfTarget(look.Doubt{First: uint64(bit), Blocks: 1}) != 0 && r.p.thirdDisksGet(bit)
+	counts := r.p.copiesOfTarget(look.Doubt{First: uint64(bit), Blocks: 1}, (*PeerDevice).isSureToGet) != 0
+	return r.id == idOfUnchangedOffer && counts && !r.p.hasThirdDisk(func(q *PeerDevice) bool { return !q.isSureToGet(bit) })
 }
 
 // offerOwnCopy repeats as an offer a request for one block that the source could not read, and reports whether it does.

@@ -331,3 +331,124 @@ func TestDamagedOfferLosesToAThirdDisk(t *testing.T) {
 		})
 	}
 }
+
+// The Primary has no disk, and begins beside A alone. It has written nothing before the parting.
+func TestLaterPrimarySpreadsNoRot(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.write(nA, inDoubt, 1)
+		s.Run(pagesAreKept)
+		s.write(nA, inDoubt+1, 1)
+		s.powerOffAll()
+		s.rots(nA)
+		s.start(nA)
+		s.start(nC)
+		s.Run(30 * Second)
+		s.primary(nC)
+		s.write(nC, inDoubt+2, 1)
+		s.start(nB)
+		s.isWhole()
+		s.secondary(nC)
+		s.hasNoRot()
+		s.expect(s.Cover[copyIsTaken] == 1, "the copy of B is not taken")
+	}, majority, clients(nC), allKeepSums)
+}
+
+// As in TestBlockThatWasReadStaysAsItIs, but the Primary has no disk. With a third disk it may read from that one.
+func TestBlockThatALaterPrimaryHasReadStaysAsItIs(t *testing.T) {
+	for name, servers := range map[string][]int{"from the source": {nA}, "from a third disk": {nA, nD}} {
+		t.Run(name, func(t *testing.T) {
+			play(t, 2+len(servers), func(s *stage) {
+				copyOn := func(n int) uint64 { return s.vol(n).disk.now.data[inDoubt*unit.SectorsPerBit] }
+				s.primary(nA)
+				s.write(nA, inDoubt, 1)
+				s.Run(pagesAreKept)
+				s.link(nA, nB).Cut()
+				s.submit(nA, replication.OpWrite, inDoubt)
+				s.Run(50e6)
+				s.powerOffAll()
+				s.start(nC)
+				for _, n := range servers {
+					s.start(n)
+				}
+				s.Run(30 * Second)
+				s.Do(s.Nodes[nC], command{Kind: replication.CmdPrimary, Force: true})
+				seen := copyOn(nA)
+				s.expect(seen != copyOn(nB), "the copies are equal")
+				s.ends(s.submit(nC, replication.OpRead, inDoubt), 0)
+				s.start(nB)
+				s.healAll()
+				s.isWhole()
+				s.expect(copyOn(nA) == seen && copyOn(nB) == seen, "the block has changed")
+			}, clients(nC), noCaches, allKeepSums)
+		})
+	}
+}
+
+// partsWithOtherLogs leaves the block in doubt in the activity log of B, and not in that of A.
+func (s *stage) partsWithOtherLogs() {
+	s.primary(nA)
+	s.write(nA, inDoubt, 1)
+	s.Run(pagesAreKept)
+	s.secondary(nA)
+	s.do(nA, detaching)
+	s.attachAll()
+	s.isWhole()
+	s.primary(nA)
+	s.write(nA, otherExtent, 1)
+}
+
+// All lose power, and C stays away. Only the crash of B has marked the block, so A does not owe it to C.
+func TestPowerCutSpreadsNoRotWhileAThirdDiskIsAway(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.partsWithOtherLogs()
+		s.powerOffAll()
+		s.rots(nA)
+		s.start(nA)
+		s.start(nB)
+		s.await("a resync from A", func() bool { return s.peer(nA, nB).Repl == state.SyncSource })
+		s.are(state.UpToDate, nB)
+		s.expect(s.Cover[copyIsTaken] == 1, "the copy of B is not taken")
+		s.start(nC)
+		s.hasNoRot()
+	}, majority, roomElsewhere, slowly, allKeepSums)
+}
+
+// A and C have the same copy, and A takes another from B. C has to get that too, even if A loses power at once.
+func TestBlockThatIsTakenIsOwedToAThirdDisk(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.partsWithOtherLogs()
+		s.powerOffAll()
+		s.rots(nA)
+		s.start(nA)
+		s.start(nB)
+		for s.Cover[copyIsTaken] == 0 {
+			s.expect(s.Now() < 1000*Second, "the copy of B is not taken")
+			s.Run(10e3)
+		}
+		s.powerOffAll()
+		s.start(nA)
+		s.Run(Second)
+		s.expect(s.Nodes[nA].Core.MayDiffer(0, nC, inDoubt*unit.SectorsPerBit), "C is not owed the block")
+	}, majority, roomElsewhere, slowly, allKeepSums)
+}
+
+// A write has reached only A, which dies. When A is back, its Primary is a Secondary, and the older copy of B may win. So that
+// write must not have succeeded meanwhile.
+func TestWriteThatOnlyADeadDiskHasDoesNotSucceed(t *testing.T) {
+	for name, quorum := range map[string]setup{"without quorum": func(*stage) {}, "with errors": majority, "suspending": suspending} {
+		t.Run(name, func(t *testing.T) {
+			play(t, 3, func(s *stage) {
+				s.primary(nC)
+				s.write(nC, inDoubt, 1)
+				s.link(nC, nB).Cut()
+				write := s.submit(nC, replication.OpWrite, inDoubt)
+				s.await("the write on A", func() bool { return s.vol(nA).disk.now.data[write.sector] == write.valueOf(write.sector) })
+				s.Run(100e6)
+				s.kill(nA)
+				s.Run(30 * Second)
+				s.expect(!write.Done || write.Errno != 0, "the write has succeeded")
+			}, quorum, clients(nC), allKeepSums)
+		})
+	}
+}

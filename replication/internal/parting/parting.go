@@ -36,6 +36,8 @@ type Parting struct {
 	// HasMetWriter says that another node has been Primary since. A write of its may have reached the disk before the parting,
 	// and may have been answered afterwards without the other disk.
 	HasMetWriter bool
+	// Secondaries has the nodes that were seen as Secondary since, so that their writes from then on count as changes.
+	Secondaries nodes.Set
 	// IsOfAttach says that the parting has begun at an attach. No other disk had the stamp of ours then.
 	IsOfAttach bool
 	// LostAsPrimary has the nodes that the disk's node has lost while it ran the applications. Each write that they had not made
