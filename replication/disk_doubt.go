@@ -68,7 +68,7 @@ func (c *Core) Prospect(vol uint16, doubt look.Doubt) (next look.Prospect) {
 			continue
 		}
 		// Beside a third disk a clean block is mended like rot, by a write that reaches all disks.
-		clean, parted := p.cleanCopies(doubt), p.copiesOfTarget(doubt, (*PeerDevice).canBeMadeToGet)
+		clean, parted := p.cleanCopies(doubt), p.copiesOfTarget(doubt, true)
 		isAsInSync := !p.repl.IsSource() || parted == 0 && p.hasThirdDisk(anyPeer)
 		if clean != 0 && isAsInSync && (next.Counts == 0 || next.IsTarget) {
 			next.Node, next.Counts, next.IsTarget = p.conn.peer, clean, false
@@ -98,9 +98,9 @@ func (p *PeerDevice) isSureToGet(bit unit.Bit) bool {
 	return p.isOwed(bit) && (p.repl.IsSource() || p.dev.parting.IsOfAttach)
 }
 
-// canBeMadeToGet also allows for a block that is yet to be marked, if the peer is away and a resync with it is due anyway.
-func (p *PeerDevice) canBeMadeToGet(bit unit.Bit) bool {
-	return p.isSureToGet(bit) || p.dev.parting.IsOfAttach && p.repl == state.Off && p.slot >= 0 && p.weight() > 0
+// canBeOwedMore reports whether the peer is away, and a resync with it is due that would also bring a block which is marked now.
+func (p *PeerDevice) canBeOwedMore() bool {
+	return p.dev.parting.IsOfAttach && p.repl == state.Off && p.slot >= 0 && p.weight() > 0
 }
 
 func (p *PeerDevice) takesQuestions() bool {
@@ -136,10 +136,13 @@ func (p *PeerDevice) resyncKnowsAllDifferences() bool {
 }
 
 // copiesOfTarget returns the blocks of a doubt of which the target of our resync has a copy that may take the place of ours.
-// Every third disk has to get that copy too, which gets decides. But a block that the resync is going to overwrite also counts if
-// the two copies can differ only by damage. That is so if we have parted from the target as the Primary, because each write that
-// was under way then counts as a change.
-func (p *PeerDevice) copiesOfTarget(doubt look.Doubt, gets func(*PeerDevice, unit.Bit) bool) uint64 {
+// Every third disk has to be sure to get that copy too. There are two exceptions for a block that the resync is going to overwrite:
+//
+//   - We have parted from the target as the Primary. Each write that was under way then counts as a change, so the two copies can
+//     differ only by damage.
+//   - mayMark is true, and the block can still be marked toward the third disk. If that disk takes its resync from the target
+//     instead, it gets the block from there.
+func (p *PeerDevice) copiesOfTarget(doubt look.Doubt, mayMark bool) uint64 {
 	d := p.dev
 	isSource := p.repl.IsSource() || p.repl == state.Established && d.c.inUse() // The offer of a Primary may be yet to come.
 	if p.likeness != wasAlike || !isSource || d.disk != state.UpToDate {
@@ -147,7 +150,11 @@ func (p *PeerDevice) copiesOfTarget(doubt look.Doubt, gets func(*PeerDevice, uni
 	}
 	wereEqual := d.parting.LostAsPrimary&p.conn.node() != 0 && !d.parting.IsOfAttach
 	return d.blocksWhere(doubt.First, doubt.Blocks, func(bit unit.Bit) bool {
-		return p.mayBeAlike(bit) && (wereEqual && p.isOwed(bit) || !p.hasThirdDisk(func(q *PeerDevice) bool { return !gets(q, bit) }))
+		keepsItsCopy := func(q *PeerDevice) bool {
+			isExcepted := p.isOwed(bit) && (wereEqual || mayMark && q.canBeOwedMore())
+			return !isExcepted && !q.isSureToGet(bit)
+		}
+		return p.mayBeAlike(bit) && !p.hasThirdDisk(keepsItsCopy)
 	})
 }
 
@@ -176,10 +183,8 @@ func (q *question) stillCounts() bool {
 		return false
 	case q.WantsData && bits.OnesCount64(uint64(p.dev.scene().primaries)) > 1:
 		return false // A write that has lost a conflict is on one disk until it is repeated, so a difference proves nothing.
-	case q.isByParting && q.WantsData:
-		return p.copiesOfTarget(doubt, (*PeerDevice).isSureToGet) == q.Counts
 	case q.isByParting:
-		return p.copiesOfTarget(doubt, (*PeerDevice).canBeMadeToGet) == q.Counts
+		return p.copiesOfTarget(doubt, !q.WantsData) == q.Counts
 	}
 	return p.cleanCopies(doubt) == q.Counts
 }
@@ -205,16 +210,17 @@ func (c *Core) onQuestion(ev *Event) {
 // stored, which has to end before a block is replaced.
 func (q *question) oweToThirdDisks() bool {
 	d := q.p.dev
+	if q.p.copiesOfTarget(look.Doubt{First: q.First, Blocks: q.Counts}, true) != q.Counts {
+		return false
+	}
 	for _, third := range d.peerDevices() {
-		if third == nil || third == q.p || third.client() {
+		if third == nil || third == q.p || third.client() || !third.canBeOwedMore() {
 			continue
 		}
-		isNewlyOwed := func(bit unit.Bit) bool {
-			return !third.isOwed(bit) && third.canBeMadeToGet(bit) && third.setOutOfSync(bit.Sector(), unit.SectorsPerBit) > 0
-		}
-		if d.blocksWhere(q.First, q.Counts, isNewlyOwed) != 0 {
-			d.saveMarks()
-		}
+		d.blocksWhere(q.First, q.Counts, func(bit unit.Bit) bool {
+			return !third.isOwed(bit) && third.setOutOfSync(bit.Sector(), unit.SectorsPerBit) > 0
+		})
+		d.saveMarks() // Even a bit that was there may be only in memory.
 	}
 	return d.place.marksBeingSaved > 0
 }

@@ -43,7 +43,7 @@ func (r *peerReq) acceptsOffer(stored []byte) bool {
 	}
 	// Nobody vouches for an offer, so it may be damaged. A third disk that has the block knows better.
 	bit := unit.BitOf(r.sector)
-	counts := r.p.copiesOfTarget(look.Doubt{First: uint64(bit), Blocks: 1}, (*PeerDevice).isSureToGet) != 0
+	counts := r.p.copiesOfTarget(look.Doubt{First: uint64(bit), Blocks: 1}, false) != 0
 	return r.id == idOfUnchangedOffer && counts && !r.p.hasThirdDisk(func(q *PeerDevice) bool { return !q.isSureToGet(bit) })
 }
 

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/look"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 )
@@ -451,4 +452,58 @@ func TestWriteThatOnlyADeadDiskHasDoesNotSucceed(t *testing.T) {
 			}, quorum, clients(nC), allKeepSums)
 		})
 	}
+}
+
+// playBesideAnOwedDisk plays a story while A resyncs B after a crash of both. C is away, and is owed other blocks than the one in
+// doubt, which is clean between all three.
+func playBesideAnOwedDisk(t *testing.T, story func(*stage)) {
+	playUnmended(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.write(nA, inDoubt, 1)
+		s.Run(pagesAreKept)
+		s.secondary(nA)
+		for _, n := range []int{nA, nB, nC} {
+			s.do(n, detaching)
+			s.attachAll()
+			s.isWhole()
+		}
+		s.primary(nA)
+		s.isolate(s.Nodes[nC])
+		s.Run(30 * Second)
+		s.write(nA, otherExtent, 100)
+		s.kill(nA)
+		s.kill(nB)
+		s.start(nA)
+		s.start(nB)
+		story(s)
+	}, func(s *stage) { s.Conf.Res.Quorum.Nodes = 0 }, roomElsewhere, slowly, allKeepSums)
+}
+
+// B cannot vouch for its copy, so A keeps its rot. A bit toward C would have the rot sent there.
+func TestCleanBlockInDoubtIsNotOwedToAThirdDisk(t *testing.T) {
+	playBesideAnOwedDisk(t, func(s *stage) {
+		s.vol(nA).sums.forget(inDoubt)
+		s.vol(nB).sums.forget(inDoubt)
+		s.rots(nA)
+		s.await("a resync", func() bool { return s.peer(nA, nB).Repl == state.SyncSource && s.peer(nB, nA).Repl.Syncing() })
+		s.primary(nA)
+		s.ends(s.submit(nA, replication.OpRead, inDoubt), 0)
+		s.are(state.UpToDate, nB)
+		before := s.Cover[rotGetsPast]
+		s.healAll()
+		s.are(state.UpToDate, nC)
+		s.expect(s.Cover[rotGetsPast] == before, "the rot of A is sent to C")
+	})
+}
+
+// The shell may ask for the data of a target after the disk has gone.
+func TestQuestionAfterADetachIsNotSent(t *testing.T) {
+	playBesideAnOwedDisk(t, func(s *stage) {
+		s.await("a resync", func() bool { return s.peer(nA, nB).Repl == state.SyncSource })
+		s.Do(s.Nodes[nA], command{Kind: replication.CmdDetach, Force: true})
+		q := look.Question{Prospect: look.Prospect{Node: nB, Counts: 1, IsTarget: true}, First: inDoubt, WantsData: true}
+		s.Nodes[nA].step(&replication.Event{Kind: replication.EvQuestion, Question: &q})
+		s.Run(Second)
+		s.expect(s.Cover[copyIsTaken] == 0 && s.vol(nA).Disk() == state.Diskless, "the question has had an effect")
+	})
 }

@@ -22,7 +22,7 @@ const (
 	sickDigest     = "b708b5f8d2e126e9"
 	rotDigest      = "96c598f79eead4c5"
 	kernelsDigest  = "59cbaf5228ac0732"
-	sumsDigest     = "9d6fa9257e4f3497"
+	sumsDigest     = "70f4a49a675c8a3c"
 	pairSumsDigest = "4e1b32bea4613eae"
 	defaultsDigest = "fa75f6c2e2720de3"
 )
