@@ -162,6 +162,8 @@ func (d *Device) disksApart() (apart nodes.Set) {
 // it reads one only to offer it to its source.
 func (c *Core) onServedInDoubt(ev *Event) {
 	if d := c.device(ev.Vol); d != nil && d.disk != state.Inconsistent {
-		d.parting.Change(unit.Outward(ev.Sector, unit.SectorsOf(uint64(ev.Bytes))))
+		first, end := unit.Outward(ev.Sector, unit.SectorsOf(uint64(ev.Bytes)))
+		d.parting.Change(first, end)
+		d.guessWhatIsInDoubt(first, end)
 	}
 }

@@ -32,6 +32,18 @@ func (p *PeerDevice) findGuesses() {
 	}
 }
 
+// guessWhatIsInDoubt has the targets of our resyncs save their copies of a range, because nobody vouches for ours.
+func (d *Device) guessWhatIsInDoubt(first, end unit.Bit) {
+	for _, p := range d.peerDevices() {
+		if p == nil || d.disk != state.UpToDate || !p.repl.IsSource() || !d.guesses.Any(p.slot) {
+			continue
+		}
+		if end := min(end, d.store.Bits()); first < end && p.marks().Count(first, end) > 0 { // The volume may have shrunk during the read.
+			d.guesses.Doubt(p.slot, first, end)
+		}
+	}
+}
+
 // expireGuesses ends the guesses when the disks are in sync again.
 func (p *PeerDevice) expireGuesses() {
 	if p.isInSync() && p.weight() == 0 {

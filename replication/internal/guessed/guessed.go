@@ -6,6 +6,7 @@
 // recognised by their shape, and these invariants hold:
 //
 //  1. Only a crash leaves guesses, and an attach finds them. They are the extents that look as if they were marked as a whole.
+//     While those last, an extent joins them if it has a block that the disk sends without a checksum's word.
 //  2. A block stops being a guess when it is known to have been written. What is not known for certain stays a guess.
 //  3. A peer's bitmap names written blocks only until ours may have been merged into it.
 //
@@ -15,6 +16,7 @@
 package guessed
 
 import (
+	"slices"
 	"sort"
 
 	"github.com/urbd/urbd/replication/md"
@@ -97,6 +99,17 @@ func (s *slot) add(first, end unit.Bit) {
 // from returns the runs that end behind a bit.
 func (s *slot) from(bit unit.Bit) []run {
 	return s.runs[sort.Search(len(s.runs), func(i int) bool { return s.runs[i].end > bit }):]
+}
+
+// Doubt makes guesses of the extents of a range, if the slot has others. The crash of the peer may have marked them, and the peer may
+// have forgotten that.
+func (m *Marks) Doubt(index int, first, end unit.Bit) {
+	s := m.slots[index]
+	for at := first - first%extentBits; s != nil && at < end; at += extentBits {
+		if later := s.from(at); len(later) == 0 || later[0].first > at {
+			s.runs = slices.Insert(s.runs, len(s.runs)-len(later), run{at, at + extentBits})
+		}
+	}
 }
 
 // Any reports whether a slot may have guesses.

@@ -1,6 +1,7 @@
 package guessed
 
 import (
+	"slices"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -90,13 +91,22 @@ func TestAgainstASliceOfBits(t *testing.T) {
 		for first := unit.Bit(0); first < bits; first += extentBits {
 			model.set(first, first+extentBits, rapid.Bool().Draw(t, "is in the log"))
 		}
-		m := found(crashed, model)
+		m, wasGuessed := found(crashed, model), slices.Clone(model)
 		for range 20 {
 			first := unit.Bit(rapid.IntRange(0, int(bits)-1).Draw(t, "first"))
 			end := min(first+unit.Bit(rapid.IntRange(1, 1500).Draw(t, "blocks")), bits)
 			if rapid.Bool().Draw(t, "is written") {
 				m.Written(0, first, end)
 				model.set(first, end, false)
+			}
+			if rapid.Bool().Draw(t, "is in doubt") && m.Any(0) {
+				m.Doubt(0, first, end)
+				for at := first - first%extentBits; at < end; at += extentBits {
+					if !wasGuessed[at] {
+						model.set(at, at+extentBits, true)
+					}
+					wasGuessed[at] = true
+				}
 			}
 			if m.Has(0, first, end) != (model.Count(first, end) > 0) {
 				t.Fatalf("blocks %d to %d", first, end)

@@ -23,7 +23,7 @@ const (
 	rotDigest      = "96c598f79eead4c5"
 	kernelsDigest  = "59cbaf5228ac0732"
 	sumsDigest     = "70f4a49a675c8a3c"
-	pairSumsDigest = "4e1b32bea4613eae"
+	pairSumsDigest = "058a53d4f5621b7a"
 	defaultsDigest = "fa75f6c2e2720de3"
 )
 
