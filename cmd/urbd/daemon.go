@@ -70,22 +70,23 @@ func run(o options, from *predecessor) error {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
+	var failed *successor
 	for {
-		heir, err := d.serve(ctx, from)
+		heir, err := d.serve(ctx, from, failed)
 		if heir == nil {
 			return err
 		}
 		if heir.succeed(err) {
 			return nil
 		}
-		from = nil // it failed: we go on
+		from, failed = nil, heir // we go on
 		d.log.Error().EmbedObject(logbook.Note).Msg("the successor failed: back in service")
 	}
 }
 
 // serve is one term of service: it takes over what is there, and ends when ctx does
-// or, with an heir, when one is ready. Block devices stay then, and wait.
-func (d *daemon) serve(ctx context.Context, from *predecessor) (*successor, error) {
+// or, with an heir, when one is ready. Block devices stay then, and wait. failed is the heir of our last term, or nil.
+func (d *daemon) serve(ctx context.Context, from *predecessor, failed *successor) (*successor, error) {
 	n, err := node.New(node.Config{RunDir: d.o.runDir, VarLib: folders.VarLib, Sockets: "/etc/urbd-nbd.conf", Self: d.self, Adm: usermodeHelper(d.self, d.log), Log: d.log, Logbook: d.book, Crashed: d.crashed,
 		LocalFlush: os.Getenv(localFlush) == "1", MaxResyncs: maxResyncs(d.log), SumCache: sumCache(d.log), BlockDevicesOnly: os.Getenv("URBD_BLOCK_DEVICES_ONLY") == "1"})
 	d.crashed = false // what comes back to us in another term left it as planned
@@ -126,6 +127,9 @@ func (d *daemon) serve(ctx context.Context, from *predecessor) (*successor, erro
 	probes.recovered.Store(true)
 	d.log.Info().Str("version", version).Int("pid", os.Getpid()).Dur("ms", time.Since(begin)).Msg("ready")
 	d.announce(ctx, n, from)
+	if failed != nil {
+		failed.reportFailure()
+	}
 	if err = d.answer(ctx, ctl, taken); ctx.Err() != nil {
 		err = nil // a signal is how it ends, or an heir
 	}

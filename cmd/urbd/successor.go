@@ -80,7 +80,7 @@ type successor struct {
 	began   time.Time       // when the I/O that waits now began to; zero if none does
 	longest time.Duration   // the longest pause of the turns that are over
 	lags    bool            // I/O of an earlier turn may still wait
-	failed  error           // why a turn has failed
+	failed  error           // why a turn has failed, and after succeed why it was taken out
 	verdict chan<- answer   // what becomes of it, for who asked
 	told    <-chan struct{} // closed when who asked knows
 }
@@ -160,15 +160,17 @@ func (s *successor) succeed(closing error) bool {
 		err = s.hearDone(&is)
 	}
 	if err != nil && mayReturn {
-		err = fmt.Errorf("urbd %s failed (%w) and was taken out again after %v: urbd %s serves on; the daemon's log says more",
+		s.failed = fmt.Errorf("urbd %s failed (%w) and was taken out again after %v: urbd %s serves on; the daemon's log says more",
 			s.hello.Version, err, time.Since(s.began).Round(time.Millisecond), version)
 		_ = s.end() // it fails as it was killed
-		s.verdict <- answer{Err: err.Error()}
 		return false
 	}
 	s.handedOver(&is, err)
 	return true
 }
+
+// reportFailure answers the command after succeed has returned false. The answer says that we serve on, so it is given when we do.
+func (s *successor) reportFailure() { s.verdict <- answer{Err: s.failed.Error()} }
 
 // hearDone waits until the successor serves what it was given.
 func (s *successor) hearDone(is *done) error {

@@ -106,7 +106,13 @@ func TestSuccession(t *testing.T) {
 		s.verdict, s.told = verdict, told
 		s.begin()
 		if is := s.succeed(nil); is != (want == "") {
-			t.Errorf("%s: succeeds: %v", kind, is)
+			t.Fatalf("%s: succeeds: %v", kind, is)
+		}
+		if want != "" {
+			if len(verdict) > 0 {
+				t.Fatalf("%s: the command hears that we serve on before we do", kind)
+			}
+			s.reportFailure()
 		}
 		if a := <-verdict; !strings.Contains(a.Err, want) || want == "" && (a.Err != "" || a.Waits != "nothing") {
 			t.Errorf("%s: %+v", kind, a)

@@ -116,7 +116,7 @@ exit 5
 // The clients of all resources outlast a successor that fails in a turn, and one that takes the resources over in turns.
 func TestUpgradeInTurns(t *testing.T) {
 	const count = 10 // Two of them go ahead.
-	p := newPair(t, count, "net { ping-timeout 300; }")
+	p := newPair(t, count, "net { ping-timeout 300; socket-check-timeout 20; }")
 	a := p.nodes[0]
 	p.connectAll()
 	clients := a.dialAll(count)
@@ -133,7 +133,6 @@ func TestUpgradeInTurns(t *testing.T) {
 	if turn := a.Run("cat", "/run/turn"); !strings.Contains(turn, `["r0000","r0001"]`) {
 		t.Errorf("the deserter was told %s", turn)
 	}
-	a.Run("urbdsetup", "status") // It is answered when the next term has rebuilt the resources.
 	a.writeDuring(clients, func() { a.upgrade() })
 	a.follow()
 	a.awaitConnected(count, time.Minute)
