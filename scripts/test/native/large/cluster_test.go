@@ -82,7 +82,7 @@ func (c *cluster) truncate(n *native.Node, volume int) {
 // configure writes urbd.conf on all nodes.
 func (c *cluster) configure() {
 	var text strings.Builder
-	fmt.Fprintf(&text, "global { usage-count no; }\nresource %s {\noptions { %s }\nnet { connect-int 1; ping-timeout 300; timeout 9; ko-count 0; }\n", r0, c.options)
+	fmt.Fprintf(&text, "global { usage-count no; }\nresource %s {\noptions { %s }\nnet { connect-int 1; ping-timeout 300; socket-check-timeout 20; timeout 9; ko-count 0; }\n", r0, c.options)
 	hosts := ""
 	for i, n := range c.Nodes {
 		fmt.Fprintf(&text, "on %s { node-id %d; address %s:7789;\n", n.Name, i, n.Addr)

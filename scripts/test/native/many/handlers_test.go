@@ -52,7 +52,7 @@ func TestFencingOfAll(t *testing.T) {
 		count = 20
 	}
 	// With the default ping-timeout a busy machine would lose peers, and fence them, too early.
-	p := newPair(t, count, "net { fencing resource-and-stonith; ping-timeout 300; }", `handlers { fence-peer "printenv DRBD_RESOURCE >>/run/fenced; exit 7"; }`)
+	p := newPair(t, count, "net { fencing resource-and-stonith; ping-timeout 300; socket-check-timeout 20; }", `handlers { fence-peer "printenv DRBD_RESOURCE >>/run/fenced; exit 7"; }`)
 	a, b := p.nodes[0], p.nodes[1]
 	p.connectAll()
 	var want []string
