@@ -136,7 +136,7 @@ func (x scrubbedResource) View() scrub.View {
 		if c.State == state.Connected {
 			v.Connected |= 1 << c.Peer
 			v.Able |= bit(c.AnswersLooks) << c.Peer
-			v.Older |= bit(c.Release < release.Current) << c.Peer
+			v.Older |= bit(c.Release < release.Level06) << c.Peer
 			v.Primaries |= bit(c.Role == state.Primary) << c.Peer
 		}
 	}

@@ -6,7 +6,7 @@
 //
 // To use a new ability, compare the partner's level with the first level that has the ability:
 //
-//	if partner >= release.Level06 { ... }
+//	if partner >= release.Level07 { ... }
 //
 // An ability needs no feature bit and no field of its own. Stored files have nothing to do with levels: what any
 // release has stored still opens.
@@ -30,11 +30,14 @@ const (
 	// Level06 is release 0.6, the first that tells its level.
 	Level06 Level = 6
 
+	// Level07 came with release 0.7.
+	Level07 Level = 7
+
 	// Current is the level of this program.
-	Current = Level06
+	Current = Level07
 
 	// Oldest is the level of the oldest partner that this program works with.
-	Oldest = Current - 1
+	Oldest = Level05
 
 	// Newest is the level of the newest partner. The newer of two partners adapts to the older one.
 	Newest = Current + 1

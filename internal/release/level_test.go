@@ -8,11 +8,11 @@ func TestAccept(t *testing.T) {
 		marks bool
 		want  string
 	}{
-		{0, false, "beta runs urbd 0.4 or older, which does not work beside 0.6: upgrade it to 0.5 first"},
+		{0, false, "beta runs urbd 0.4 or older, which does not work beside 0.7: upgrade it to 0.5 first"},
 		{0, true, ""},
 		{6, false, ""},
 		{7, true, ""},
-		{8, true, "beta runs urbd 0.8, which does not work beside 0.6: upgrade this machine to 0.7 first"},
+		{9, true, "beta runs urbd 0.9, which does not work beside 0.7: upgrade this machine to 0.8 first"},
 	} {
 		got := ""
 		if err := Accept("beta", Of(c.told, c.marks)); err != nil {

@@ -14,13 +14,14 @@ const (
 	Release03 = "7250e22c"
 	Release04 = "9bcac146"
 	Release05 = "bec63c9d"
+	Release06 = "7d9f4686"
 )
 
 // Releases lists them, the oldest first. CHANGELOG.md has their names. This tree has to open what any of them has stored.
-var Releases = []string{Release01, Release02, Release03, Release04, Release05}
+var Releases = []string{Release01, Release02, Release03, Release04, Release05, Release06}
 
 // Upgradable are the releases that this tree has to run beside, take over from, and hand back to.
-var Upgradable = Releases[4:]
+var Upgradable = Releases[5:]
 
 // HasCommit tells whether the checkout has a commit: a shallow one may not.
 func HasCommit(commit string) bool {

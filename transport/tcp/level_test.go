@@ -187,7 +187,7 @@ func TestLaterReleases(t *testing.T) {
 		hello.Bytes = append(hello.Bytes, "more"...)
 		s.must(a.send(s.ctx, wire.Level{}, hello))
 		got, err := a.read(s.ctx, 16)
-		if s.must(err); string(got) != "\x83\x74\x02\x67\x75\x00\x00\x08\x00\x00\x00\x06\x00\x00\x00\x00" {
+		if s.must(err); string(got) != "\x83\x74\x02\x67\x75\x00\x00\x08\x00\x00\x00\x07\x00\x00\x00\x00" {
 			t.Errorf("P_HELLO is % x", got)
 		}
 		if level == release.Newest {

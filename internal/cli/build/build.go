@@ -9,7 +9,7 @@ import (
 )
 
 // Current is the name of the release that this tree is, or is going to be. The Makefile reads this line.
-const Current = "0.6"
+const Current = "0.7"
 
 // Version returns given, which is what the Makefile has passed to the linker. go install passes nothing. The
 // version is then the tag that the go command has recorded, or else Current and the commit.

@@ -1,7 +1,7 @@
 # No image is published. Build one with "make image", push it to your registry, and name it here.
 image:
   repository: urbd
-  tag: "0.6"
+  tag: "0.7"
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 

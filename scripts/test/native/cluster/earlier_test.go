@@ -134,7 +134,7 @@ func refusesUpgrade(t *testing.T, n *native.Node, by, to, words string) {
 	}
 }
 
-const tooOld = " runs urbd 0.4 or older, which does not work beside 0.6: upgrade it to 0.5 first"
+const tooOld = " runs urbd 0.4 or older, which does not work beside 0.7: upgrade it to 0.5 first"
 
 // refusesThisTree checks that a daemon of the program "old" does not hand over to this tree, whichever command asks.
 func refusesThisTree(t *testing.T, n *native.Node, old string) {
