@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -20,6 +21,9 @@ type mount struct {
 	root  *os.File // It is the folder of one snapshot.
 	stop  context.CancelFunc
 	ended chan struct{}
+	err   error // It says why restic has ended, once ended is closed.
+
+	waiters atomic.Int32 // It counts the start and the reads that wait for restic. Without any, restic has no timeout.
 }
 
 // findFusermount knows both names, because only some distributions give the program of FUSE 3 the old one too.
@@ -43,17 +47,20 @@ func (r *Repository) mountData(ctx context.Context, s *state) (_ *mount, err err
 	defer os.Remove(point)
 	life, stop := context.WithCancel(context.WithoutCancel(ctx))
 	m := &mount{stop: stop, ended: make(chan struct{})}
-	var failure error
+	m.waiters.Add(1)
+	defer m.waiters.Add(-1)
+	defer context.AfterFunc(ctx, stop)() // Only the end of restic ends a system call that waits for it.
+	isIdle := func() bool { return m.waiters.Load() == 0 }
 	go func() {
 		defer close(m.ended)
-		failure = r.do(life, &run{args: []string{"mount", "--no-lock", "--quiet", "--tag", dataTag + s.key, point}, isServer: true})
+		m.err = r.do(life, &run{args: []string{"mount", "--no-lock", "--quiet", "--tag", dataTag + s.key, point}, isIdle: isIdle})
 	}()
 	// O_PATH keeps Go's poller away from the folder.
 	fd := -1
 	for err == nil && fd < 0 {
 		select {
 		case <-m.ended:
-			err = cmp.Or(failure, errors.New("'restic mount' has ended without a word. Repeat the command"))
+			err = cmp.Or(m.err, errors.New("'restic mount' has ended without a word. Repeat the command"))
 		case <-ctx.Done():
 			err = context.Cause(ctx)
 		case <-time.After(20 * time.Millisecond):
@@ -69,14 +76,15 @@ func (r *Repository) mountData(ctx context.Context, s *state) (_ *mount, err err
 		m.root = os.NewFile(uintptr(fd), point)
 	}
 	if err = cmp.Or(err, detached); err != nil {
-		m.close()
-		return nil, err
+		return nil, cmp.Or(m.close(), context.Cause(ctx), err)
 	}
 	return m, nil
 }
 
 // readFile fills data from a file. It fails once the mount is closed.
 func (m *mount) readFile(path string, data []byte) error {
+	m.waiters.Add(1)
+	defer m.waiters.Add(-1)
 	raw, err := m.root.SyscallConn()
 	if err != nil {
 		return err
@@ -91,10 +99,15 @@ func (m *mount) readFile(path string, data []byte) error {
 	return err
 }
 
-func (m *mount) close() {
+// close ends restic. It returns an error only if restic had timed out.
+func (m *mount) close() error {
 	m.stop()
 	if m.root != nil {
 		m.root.Close()
 	}
 	<-m.ended
+	if errors.Is(m.err, errTimeout) {
+		return m.err
+	}
+	return nil
 }

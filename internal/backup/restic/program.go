@@ -34,6 +34,8 @@ type Repository struct {
 
 	Alive  func()    // If it is not nil, it is called each second in which restic has read or written.
 	Stderr io.Writer // If it is not nil, it hears of each wait for a lock.
+
+	timeout time.Duration // If it is not zero, it replaces patience. Only tests set it.
 }
 
 // These are the failures of restic that its callers tell apart.
@@ -42,6 +44,7 @@ var (
 	errLocked   = fmt.Errorf("%w, or a restic that was killed has left a lock", folder.ErrBusy)
 	errMissing  = missing{}
 	errFaulty   = errors.New("restic has found errors in the repository")
+	errTimeout  = errors.New("the store has not answered restic")
 )
 
 // missing is folder.ErrNoCatalog in the words of this place.
@@ -74,7 +77,10 @@ type run struct {
 	out      io.Writer // It may be nil.
 	dir      *os.File  // If it is not nil, it is the working folder, which need not be mounted anywhere.
 	patience time.Duration
-	isServer bool // It waits for requests, however long, and takes no signal from the terminal.
+
+	// isIdle is nil unless the run is a server, which takes no signal from the terminal. The patience of a server runs only while
+	// isIdle returns false.
+	isIdle func() bool
 
 	lockPatience time.Duration // For so long is it tried again while a lock is in the way.
 
@@ -162,7 +168,7 @@ func (r *Repository) withLogin() string {
 func (r *Repository) do(ctx context.Context, c *run) error {
 	for began, isFirst := time.Now(), true; ; isFirst = false {
 		err := r.doOnce(ctx, c)
-		if errors.Is(err, errLocked) && r.doOnce(ctx, &run{args: []string{"unlock"}}) == nil {
+		if errors.Is(err, errLocked) && r.removeStaleLocks(ctx) == nil {
 			err = r.doOnce(ctx, c)
 		}
 		waited := time.Since(began)
@@ -207,15 +213,13 @@ func (r *Repository) doOnce(ctx context.Context, c *run) error {
 	restic.Env, restic.Stdout, restic.Stderr = r.environment(), c.out, &c.said
 	// At SIGINT restic gives up its lock.
 	restic.Cancel, restic.WaitDelay = func() error { return restic.Process.Signal(syscall.SIGINT) }, 5*time.Second
-	restic.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGINT, Setpgid: c.isServer}
+	restic.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGINT, Setpgid: c.isIdle != nil}
 	runtime.LockOSThread() // The kernel sends that signal when the thread ends that has started restic.
 	defer runtime.UnlockOSThread()
 	if err := restic.Start(); err != nil {
 		return cmp.Or(context.Cause(ctx), err)
 	}
-	if !c.isServer {
-		go r.watch(ctx, restic.Process.Pid, c, cancel)
-	}
+	go r.watch(ctx, restic.Process.Pid, c, cmp.Or(c.patience, r.timeout, patience), cancel)
 	if err = restic.Wait(); err == nil || errors.Is(err, exec.ErrWaitDelay) { // An ssh of restic's may have kept the output open.
 		return context.Cause(ctx)
 	}
@@ -223,9 +227,9 @@ func (r *Repository) doOnce(ctx context.Context, c *run) error {
 }
 
 // watch ends a restic that makes no progress. Its messages about further attempts are too short to count.
-func (r *Repository) watch(ctx context.Context, pid int, c *run, cancel context.CancelCauseFunc) {
+func (r *Repository) watch(ctx context.Context, pid int, c *run, limit time.Duration, cancel context.CancelCauseFunc) {
 	const enough = 64 << 10
-	limit, moved, since := cmp.Or(c.patience, patience), int64(0), time.Now()
+	moved, since := int64(0), time.Now()
 	for pause.For(ctx, time.Second) == nil {
 		var read, written int64
 		text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid)) // A kernel that does not count leaves restic to its own limits.
@@ -233,8 +237,10 @@ func (r *Repository) watch(ctx context.Context, pid int, c *run, cancel context.
 			if moved, since = read+written, time.Now(); r.Alive != nil {
 				r.Alive()
 			}
+		} else if c.isIdle != nil && c.isIdle() {
+			since = time.Now()
 		} else if time.Since(since) > limit {
-			cancel(fmt.Errorf("the store has not answered restic for %v%s. Check the network and the store", limit, strings.TrimSuffix(": "+c.said.gist(), ": ")))
+			cancel(fmt.Errorf("%w for %v%s. Check the network and the store", errTimeout, limit, strings.TrimSuffix(": "+c.said.gist(), ": ")))
 		}
 	}
 }
@@ -258,13 +264,4 @@ func (c *run) explain(err error) error {
 		return fmt.Errorf("%w: %s", errFaulty, c.said.gist())
 	}
 	return fmt.Errorf("'restic %s' has failed: %s", c.args[0], cmp.Or(c.said.gist(), err.Error()))
-}
-
-// lockedBy returns errLocked with the holder that restic has named. Only on the holder's machine can restic see that it has ended.
-func lockedBy(words string) error {
-	whose, where := "", "its machine"
-	if holder := saysHolder().FindStringSubmatch(words); holder != nil {
-		whose, where = fmt.Sprintf(": that of process %s on %s, made at %s", holder[1], holder[2], holder[3]), holder[2]
-	}
-	return fmt.Errorf("%w%s. If that restic has ended, 'restic unlock' on %s removes the lock. It also ends after 30 minutes", errLocked, whose, where)
 }

@@ -80,10 +80,17 @@ func (r *Reader) Attachments() (map[string][]byte, error) { return r.table.Attac
 
 func (r *Reader) Close() error {
 	if r.mount != nil {
-		r.mount.close()
+		_ = r.unmount() // A timeout has been reported by the read that waited, if there was one.
 	}
-	r.running.Wait()
 	return nil
+}
+
+// unmount drops all fetches, and returns the error of mount.close. The next piece starts another restic.
+func (r *Reader) unmount() error {
+	err := r.mount.close()
+	r.running.Wait()
+	r.mount, r.fetches = nil, nil
+	return err
 }
 
 // start begins to fetch a piece, unless that is under way. It takes the buffer of the fetch that was asked for the longest ago.
@@ -134,13 +141,14 @@ func (r *Reader) piece(ctx context.Context, id pieceID, next []int64) (_ []byte,
 		return nil, context.Cause(ctx)
 	}
 	if f.err != nil {
+		if err := r.unmount(); err != nil {
+			return nil, err
+		}
 		// The mount says only EIO. It may also be that a pruning has moved the blobs, which a new restic knows.
 		if f.data, f.err = r.repository.readFile(ctx, r.state, r.state.data, path, nil); f.err != nil {
 			return nil, f.err
 		}
-		r.mount.close()
-		r.running.Wait()
-		r.mount, r.fetches, f.digest = nil, []*fetch{f}, sha256.Sum256(f.data)
+		r.fetches, f.digest = []*fetch{f}, sha256.Sum256(f.data)
 	}
 	if f.digest != id.volume.entries[id.index].digest {
 		return nil, fmt.Errorf("%w: %s of %s does not fit its hash", folder.ErrDamaged, path, r.state.Name())

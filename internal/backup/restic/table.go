@@ -163,6 +163,8 @@ func (r *Repository) readFile(ctx context.Context, s *state, in snapshot, path s
 		failure := r.do(ctx, &run{args: []string{"dump", "--no-lock", "--quiet", in.ID, "/" + path}, out: file})
 		if failure == nil {
 			return file.Bytes(), nil
+		} else if errors.Is(failure, errTimeout) { // A store that is silent says nothing about its data.
+			return nil, failure
 		}
 		c, err := r.readCatalog(ctx)
 		switch {

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/internal/backup/folder"
-	"github.com/urbd/urbd/internal/jsonform"
 )
 
 // This file does all that needs no volume.
@@ -93,22 +92,6 @@ func (r *Repository) hold(ctx context.Context, c *catalog, s *state, holder stri
 		_, err = again.choose(s.Name())
 	}
 	return err
-}
-
-// isLocked reports whether a restic is at work. Each renews its lock every five minutes.
-func (r *Repository) isLocked(ctx context.Context) (bool, error) {
-	const lifetime = 7 * time.Minute
-	ids, err := r.output(ctx, "list", "locks", "--no-lock", "--quiet")
-	for id := range strings.FieldsSeq(string(ids)) {
-		var lock struct {
-			Time time.Time `json:"time"`
-		}
-		text, _ := r.output(ctx, "cat", "lock", id, "--no-lock", "--quiet") // It may have ended just now.
-		if jsonform.Unmarshal(text, &lock) == nil && time.Since(lock.Time).Abs() < lifetime {
-			return true, nil
-		}
-	}
-	return false, err
 }
 
 // tend forgets what nobody needs. Once in each tendPeriod it reads a part back and frees room, and with frees it only frees room.

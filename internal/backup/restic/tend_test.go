@@ -113,11 +113,11 @@ func TestLoginOfARESTServer(t *testing.T) {
 
 func TestALockHasItsHolderNamed(t *testing.T) {
 	const rest = " by PID 17683 on beta.example by root (UID 0, GID 0)\nlock was created at 2027-01-09 09:10:46 (3.009122611s ago)\nstorage ID cc99c81f\n"
-	const named = "that of process 17683 on beta.example, made at 2027-01-09 09:10:46. If that restic has ended, 'restic unlock' on beta.example removes"
+	const named = "that of process 17683 on beta.example, made at 2027-01-09 09:10:46. A lock that is not renewed ends"
 	for words, want := range map[string]string{
 		"repository is already locked" + rest:             named,
 		"repository is already locked exclusively" + rest: named,
-		"repository is already locked":                    "'restic unlock' on its machine removes",
+		"repository is already locked":                    "'restic unlock --remove-all' on any machine removes",
 	} {
 		if err := lockedBy(words); !errors.Is(err, folder.ErrBusy) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q becomes: %v", words, err)
