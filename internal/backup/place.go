@@ -100,8 +100,7 @@ type Reader interface {
 
 	// Differences calls found for runs that cover all blocks in which a volume differs from present. Unless base is empty, present
 	// is known to have the data of the state with that name, which spares most reads. present may be nil then, and the runs may be
-	// longer. A run of zeroes is a hole of the state that has not been compared. The error is errors.ErrUnsupported if the place
-	// cannot compare.
+	// longer. A run of zeroes is a hole of the state that has not been compared.
 	Differences(ctx context.Context, volume int, present io.ReaderAt, base string, found func(block.Run), progress folder.Progress) error
 }
 

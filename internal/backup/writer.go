@@ -60,7 +60,7 @@ type blockWriter interface {
 	Close() error
 }
 
-// folderWriter is the writer of a folder. It names a snapshot by an order, which a receiver of 0.5 takes too. No other sender
+// folderWriter is the writer of a folder. It names a snapshot by an order. No other sender
 // can take that name or prune that state, because the blockWriter has the folder meanwhile.
 type folderWriter struct {
 	blockWriter

@@ -31,7 +31,7 @@ const (
 
 // A request travels on the standard input of ssh, so the URL is on no command line.
 type request struct {
-	Do       step // It is not called Step, because an agent of 0.5 would take that for a step of init.
+	Do       step
 	Settings *notifyfile.Settings
 }
 

@@ -9,7 +9,6 @@ import (
 
 	"github.com/urbd/urbd/internal/notify/notifyfile"
 	"github.com/urbd/urbd/internal/notify/teller"
-	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/internal/remote"
 )
 
@@ -38,14 +37,12 @@ func (j *Job) reach(host string) error {
 		return err
 	}
 	n := &node{Session: s}
-	if err = n.ask(request{Do: stepLook}); err == nil && s.Level >= release.Level06 {
-		j.nodes = append(j.nodes, n)
-		return nil
+	if err := n.ask(request{Do: stepLook}); err != nil {
+		_ = s.Close() // err says more.
+		return err
 	}
-	if hasAnswered := s.Close() == nil; hasAnswered && s.Level < release.Level06 {
-		return fmt.Errorf("%s runs a release of urbd that sends no messages. Install %v there, or leave it out with --without", host, release.Current)
-	}
-	return err
+	j.nodes = append(j.nodes, n)
+	return nil
 }
 
 func (j *Job) close() {

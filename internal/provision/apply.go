@@ -9,7 +9,6 @@ import (
 
 	"github.com/urbd/urbd/internal/health"
 	"github.com/urbd/urbd/internal/provision/reshape"
-	"github.com/urbd/urbd/internal/release"
 )
 
 // change is one run of apply.
@@ -205,7 +204,7 @@ func (c *change) prepare(p *participant, stage reshape.Stage) error {
 	}
 	for _, d := range t.newDisks {
 		q := changeRequest{Volume: d.volume, Slots: d.slots, Need: d.need, Sums: d.sums, Stamp: c.stamp(p, d.volume), Disk: d.data, MetaDisk: d.meta}
-		if !c.spec.KeepsRoom && p.session.Level >= release.Level06 {
+		if !c.spec.KeepsRoom {
 			q.ZeroesFrom = c.sizeOf(d.Number)
 		}
 		if _, err := p.do(stepPrepare, q); err != nil {
@@ -218,7 +217,7 @@ func (c *change) prepare(p *participant, stage reshape.Stage) error {
 // introduce has the nodes accept the key of a machine that joins.
 func (c *change) introduce(p *participant) error {
 	for _, o := range c.reached() {
-		if c.joins(p) && o != p && o.session.Level >= release.Level06 {
+		if c.joins(p) && o != p {
 			if _, err := o.do(stepAccept, changeRequest{Newcomer: uint32(c.targets[p.name].wanted.ID)}); err != nil {
 				return err
 			}

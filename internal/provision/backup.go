@@ -6,7 +6,6 @@ import (
 	"github.com/urbd/urbd/internal/backup/repeater"
 	"github.com/urbd/urbd/internal/backup/undo"
 	"github.com/urbd/urbd/internal/provision/reshape"
-	"github.com/urbd/urbd/internal/release"
 )
 
 // This file is what apply does for a resource that has snapshots, or whose backup is repeated. A node that leaves loses the schedule in stepDown.
@@ -38,13 +37,13 @@ func (c *change) spreadBackup(layout reshape.Layout) error {
 	return j.Spread(staying)
 }
 
-// spreadHome is spreadBackup for the place of the snapshots. A node of 0.5 knows no snapshots.
+// spreadHome is spreadBackup for the place of the snapshots.
 func (c *change) spreadHome(layout reshape.Layout) error {
 	j := &undo.Job{Resource: c.resource, Out: c.out, Err: c.stderr}
 	var staying []string
 	for _, m := range layout {
 		p := c.find(m.Name)
-		if !slices.Contains(c.reached(), p) || p.session.Level < release.Level06 {
+		if !slices.Contains(c.reached(), p) {
 			continue
 		}
 		j.Hosts = append(j.Hosts, p.session.Host)

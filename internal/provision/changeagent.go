@@ -122,7 +122,7 @@ func (a *agent) inspect(q *changeRequest) (*inspection, error) {
 	a.survey = s
 	found := &inspection{survey: *s, Text: []byte(s.Existing), Named: q.Volume, HasService: servicefile.Exists(a.job.Resource),
 		HasBackup: farcopy.Look(a.job.Resource) != nil}
-	found.Existing, found.Kept = "", a.leftovers()
+	found.Existing, found.Kept = "", *a.leftovers()
 	home, _ := farcopy.ReadHome(a.job.Resource) // The health of the node tells of a file that cannot be read.
 	found.HasHome = home != nil
 	if s, _ := servicefile.Read(a.job.Resource); s != nil { // The health of the node tells of a file that cannot be read.

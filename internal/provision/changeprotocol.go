@@ -73,8 +73,8 @@ type inspection struct {
 	Text        []byte            // of survey.File
 	Definition  *definition       // It is nil if the configuration lacks the resource.
 	State       *control.Resource // It is nil if the resource is not up.
-	Kept        *leftovers        `json:",omitempty"` // It is nil if the node has 0.5, which neither tells of saved blocks nor wipes them.
-	Keys        *keyring          `json:",omitempty"` // It is nil if the node has 0.5, or lacks the resource.
+	Kept        leftovers
+	Keys        *keyring `json:",omitempty"` // It is nil if the node lacks the resource.
 	HasService  bool
 	ServiceMode servicefile.Mode // It is empty without a service that can be read.
 	HasBackup   bool             // It repeats a backup of the resource.

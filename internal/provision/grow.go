@@ -9,7 +9,6 @@ import (
 	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/provision/reshape"
-	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
@@ -64,7 +63,7 @@ func (c *change) howToFree(p *participant) string {
 // peers wait only for so long. This comes before all stages, because the volume may grow by itself in one of them.
 func (c *change) prepareGrowth() error {
 	for _, p := range c.reached() {
-		if c.cluster == nil || !c.cluster.Grows || p.State == nil || p.session.Level < release.Level06 {
+		if c.cluster == nil || !c.cluster.Grows || p.State == nil {
 			continue
 		}
 		if _, err := p.do(stepSums, changeRequest{}); err != nil {
@@ -107,7 +106,7 @@ func (c *change) resize(p *participant) error {
 		return err
 	}
 	grow := func() error {
-		_, err := p.do(stepResize, changeRequest{KeepsRoom: c.spec.KeepsRoom && canZeroRoom(p)})
+		_, err := p.do(stepResize, changeRequest{KeepsRoom: c.spec.KeepsRoom})
 		if err != nil && c.refresh(nodes) == nil && c.hasGrown(p) { // The resync of that growth has refused ours.
 			return nil
 		}

@@ -11,7 +11,6 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/internal/prose"
-	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/replication/disk"
 )
 
@@ -26,10 +25,6 @@ func (c *change) keptDisks() []*participant {
 	})
 }
 
-func canZeroRoom(p *participant) bool {
-	return p.session != nil && p.session.Level >= release.Level06 && p.State != nil && p.State.Facts.Level >= release.Level06
-}
-
 // newSpaceDetails are the lines of the plan about what the new space holds. source is the node that resizes the volume.
 func (c *change) newSpaceDetails(source string) []string {
 	copied := "Only the disk of " + source + " counts as a good copy until the new space is synchronised."
@@ -37,9 +32,6 @@ func (c *change) newSpaceDetails(source string) []string {
 		return []string{"The new space shows what the disk of " + source + " holds there.", copied}
 	}
 	disks := c.keptDisks()
-	if i := slices.IndexFunc(disks, func(p *participant) bool { return !canZeroRoom(p) }); i >= 0 {
-		return []string{"Warning: " + disks[i].name + " has an older release, which does not zero the new space. So that may show old data.", copied}
-	}
 	lines := []string{"All disks fill the new space with zeroes first. I/O goes on meanwhile."}
 	if i := slices.IndexFunc(disks, func(p *participant) bool { return !p.Unmaps }); i >= 0 {
 		slow := slowZeroesText(attachedVolumes(disks[i].State)[0].Disk, disks[i].name, disks[i].Room-min(disks[i].Room, c.sizeOf(c.volumes[0])))
@@ -50,7 +42,7 @@ func (c *change) newSpaceDetails(source string) []string {
 
 // zeroRoom returns when the disks of some nodes have their new room ready. They work side by side.
 func (c *change) zeroRoom(nodes []*participant) error {
-	nodes = slices.DeleteFunc(slices.Clone(nodes), func(p *participant) bool { return !canZeroRoom(p) })
+	nodes = slices.DeleteFunc(slices.Clone(nodes), func(p *participant) bool { return p.State == nil })
 	began := time.Now()
 	for reported := began.Add(time.Second - reportPeriod); ; time.Sleep(min(pollPeriod+time.Since(began)/10, 2*time.Second)) {
 		progress, errs := make([]string, len(nodes)), make([]error, len(nodes))

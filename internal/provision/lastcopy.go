@@ -13,7 +13,6 @@ import (
 	"github.com/urbd/urbd/internal/cli/refusal"
 	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/internal/provision/reshape"
-	"github.com/urbd/urbd/internal/release"
 )
 
 // This file keeps apply from giving up the last good copy of a block. A disk that is UpToDate may still have blocks that
@@ -53,11 +52,10 @@ func (c *change) keepLastCopies(s reshape.Stage) error {
 
 // scrubBeforeLoss has all copies compared and mended, and judges what is left. It ends early if the leaver's disk fails.
 func (c *change) scrubBeforeLoss(leaver *participant) error {
-	canAsk := func(p *participant) bool { return p.State != nil && p.session.Level >= release.Level06 }
-	at := slices.IndexFunc(c.reached(), canAsk)
+	at := slices.IndexFunc(c.reached(), func(p *participant) bool { return p.State != nil })
 	if at < 0 {
-		return refusal.Because("no node of %s runs urbd %v, so the disks cannot be checked before %s gives one up", c.resource, release.Level06, leaver.name).
-			Then("Upgrade a node, or use the urbdadm of the nodes.")
+		return refusal.Because("%s is up on no node, so the disks cannot be checked before %s gives one up", c.resource, leaver.name).
+			Then("Bring the resource up, and repeat the command.")
 	}
 	p := c.reached()[at]
 	fmt.Fprintf(c.out, "Comparing all copies while %s still has its disk.\n", leaver.name)

@@ -83,10 +83,6 @@ func (a *agent) forgetFormerVolumes() error {
 
 // showPlan says what destroy would do with them. l is nil for a node that cannot tell.
 func (l *leftovers) showPlan(w io.Writer, wipe bool) {
-	if l == nil {
-		fmt.Fprintln(w, "  Leave the blocks that scrubs and split brains have saved in /var/lib/urbd. The release of this node cannot wipe them, so delete them yourself.")
-		return
-	}
 	for _, path := range l.Blocks {
 		if wipe {
 			fmt.Fprintf(w, "  Overwrite and remove the saved blocks in %s.\n", path)

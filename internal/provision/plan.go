@@ -12,7 +12,6 @@ import (
 	"github.com/urbd/urbd/internal/backup/folder"
 	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/internal/provision/confedit"
-	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/replication/unit"
 )
 
@@ -27,7 +26,6 @@ type member struct {
 	*survey
 	address netip.Addr // for replication
 	ask     func(request) (*reply, error)
-	level   release.Level
 	isLocal bool      // The command runs on this node.
 	further []*member // The same node with the disk of each further volume.
 }

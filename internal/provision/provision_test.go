@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/urbd/urbd/control/config"
-	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/md/mdtest"
 )
@@ -173,7 +172,7 @@ func TestPlaceFor(t *testing.T) {
 func TestThePlanSaysHowLongZeroesTake(t *testing.T) {
 	p := planOf(t, 2, "192.0.2.")
 	for _, m := range p.members {
-		m.level, m.Disk.Size, m.ZeroesAtOnce = release.Level06, 720e9, m.Name == "a"
+		m.Disk.Size, m.ZeroesAtOnce = 720e9, m.Name == "a"
 	}
 	var said strings.Builder
 	p.showZeroes(&said)

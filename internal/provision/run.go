@@ -46,7 +46,7 @@ func Run(spec *Spec, mode Mode, std Streams) error {
 		if s.IsLocal { // SSH_CONNECTION is that of the administrator's own login.
 			r.Survey.Address = netip.Addr{}
 		}
-		return &member{node: n, survey: r.Survey, ask: s.ask, isLocal: s.IsLocal, level: s.Level}, nil
+		return &member{node: n, survey: r.Survey, ask: s.ask, isLocal: s.IsLocal}, nil
 	}
 	members, err := surveyAll(spec, join)
 	if err != nil {

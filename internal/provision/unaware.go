@@ -8,7 +8,6 @@ import (
 	"github.com/urbd/urbd/internal/ondisk/removed"
 	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/internal/provision/reshape"
-	"github.com/urbd/urbd/internal/release"
 )
 
 // This file is what apply does about nodes that it removes and cannot reach. They keep their file, and may come back.
@@ -29,14 +28,14 @@ func (c *change) describeUnaware(s reshape.Stage) (lines []string) {
 	}
 	var tellers []string
 	for _, m := range s.Layout {
-		if p := c.find(m.Name); p.State != nil && p.session.Level >= release.Level06 {
+		if p := c.find(m.Name); p.State != nil {
 			tellers = append(tellers, p.name)
 		}
 	}
 	danger := "A removed node is not told of that"
 	if len(tellers) > 0 {
 		lines = append(lines, fmt.Sprintf("A removed node that reaches %s learns that it has left, and then runs no service and sends no backup.", prose.List(tellers, "or")))
-		danger = "One that does not, has another shared-secret, or lacks urbd 0.6, learns nothing"
+		danger = "One that does not, or has another shared-secret, learns nothing"
 	}
 	lines = append(lines, danger+", and MAY SERVE ITS OLD DATA, also at the address of a service. Keep it off the network until it is cleaned.")
 	if c.hasBackup() {

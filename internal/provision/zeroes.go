@@ -7,9 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/urbd/urbd/internal/cli/refusal"
 	"github.com/urbd/urbd/internal/prose"
-	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/replication/disk"
 )
 
@@ -30,7 +28,7 @@ func (p *plan) wantsZeroes() bool {
 
 // zeroes reports whether this run zeroes the disk of m.
 func (p *plan) zeroes(m *member) bool {
-	return m.Disk != nil && p.wantsZeroes() && !p.prepared(m) && m.level >= release.Level06
+	return m.Disk != nil && p.wantsZeroes() && !p.prepared(m)
 }
 
 // endsAsZeroes reports whether all disks of a node are zero when the resource comes up.
@@ -50,13 +48,11 @@ func (p *plan) skipsResync() bool {
 
 // checkZeroes refuses a new volume that would show what the disk of its source holds.
 func (p *plan) checkZeroes() error {
-	switch source := p.source(); {
-	case source == nil || !p.wantsZeroes() || p.endsAsZeroes(source):
+	source := p.source()
+	if source == nil || !p.wantsZeroes() || p.endsAsZeroes(source) {
 		return nil
-	case p.prepared(source):
-		return fmt.Errorf("an earlier run has prepared the disks without zeroing them. Repeat it with --keep-data, or run 'urbdadm destroy %s' first", p.spec.Resource)
 	}
-	return refusal.Because("the nodes with disks have an older release, which cannot zero them.").Then("Upgrade one of them, or add --keep-data HOST to use a disk as it is.")
+	return fmt.Errorf("an earlier run has prepared the disks without zeroing them. Repeat it with --keep-data, or run 'urbdadm destroy %s' first", p.spec.Resource)
 }
 
 // showZeroes says how long the zeroes take, if a disk has to write them.

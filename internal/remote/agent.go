@@ -1,7 +1,6 @@
 package remote
 
 import (
-	"cmp"
 	"encoding/json/jsontext"
 	"errors"
 	"fmt"
@@ -14,6 +13,9 @@ import (
 
 // Verb is the command of urbdadm that calls Serve.
 const Verb = "init-node"
+
+// FormerVerbs are the names by which release 0.6 starts the agent for a service and for a schedule.
+var FormerVerbs = []string{"service-node", "repeater-node"}
 
 // A Handler does the steps of one feature. Its reply is sent even if it fails.
 type Handler func(caller release.Level, request []byte) (reply any, err error)
@@ -29,8 +31,8 @@ func Handle[Request, Reply any](do func(caller release.Level, q *Request, r *Rep
 	}
 }
 
-// Serve answers the requests of a Session until in ends. verb is the command by which it was started.
-func Serve(in io.Reader, out io.Writer, verb string, handlers map[Feature]Handler) error {
+// Serve answers the requests of a Session until in ends.
+func Serve(in io.Reader, out io.Writer, handlers map[Feature]Handler) error {
 	for requests := jsonform.NewReader(in); ; {
 		var text jsontext.Value
 		var q head
@@ -43,7 +45,6 @@ func Serve(in io.Reader, out io.Writer, verb string, handlers map[Feature]Handle
 		if err != nil {
 			return fmt.Errorf("this command is for urbdadm to run through ssh, and does not understand its input: %w", err)
 		}
-		q.Level, q.Feature = release.Of(q.Level, requestHasMarksOf05(text)), cmp.Or(q.Feature, featureOf05(verb))
 		reply, err := answer(q, text, handlers[q.Feature])
 		if err := send(out, reply, err); err != nil {
 			return err
@@ -73,7 +74,6 @@ func send(out io.Writer, reply any, failure error) error {
 	if err != nil {
 		return err
 	}
-	m.completeReplyFor05()
 	text, err := jsonform.Marshal(m)
 	if err == nil {
 		_, err = fmt.Fprintf(out, "\n%s%s\n", replyMark, text)

@@ -11,7 +11,6 @@ package remote
 import (
 	"bufio"
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -45,7 +44,6 @@ func IsThisMachine(host string) bool {
 
 // Open starts the agent of a host, which may be written as user@host.
 func Open(host string, feature Feature, stderr io.Writer) (s *Session, err error) {
-	verb := cmp.Or(verbOf05[feature], Verb)
 	name := host[strings.LastIndexByte(host, '@')+1:]
 	s = &Session{Host: host, feature: feature, IsLocal: IsThisMachine(name) && os.Geteuid() == 0 && !HasRelay()}
 	if s.IsLocal {
@@ -53,9 +51,9 @@ func Open(host string, feature Feature, stderr io.Writer) (s *Session, err error
 		if err != nil {
 			return nil, err
 		}
-		s.process = Command{Cmd: exec.Command(self, verb)}
+		s.process = Command{Cmd: exec.Command(self, Verb)}
 	} else {
-		s.process = SSH(context.Background(), host, Lasting, verb)
+		s.process = SSH(context.Background(), host, Lasting, Verb)
 	}
 	s.process.Stderr = stderr
 	if s.in, err = s.process.StdinPipe(); err != nil {
@@ -78,7 +76,6 @@ func (s *Session) Ask(request, reply any) error {
 	if err != nil {
 		return err
 	}
-	q.completeRequestFor05()
 	if err := jsonform.Write(s.in, q); err != nil {
 		return s.lost()
 	}
@@ -98,13 +95,9 @@ func (s *Session) take(text []byte, reply any) error {
 	if err := jsonform.Unmarshal(text, &h); err != nil {
 		return fmt.Errorf("%s: the reply is not understood: %w", s.Host, err)
 	}
-	if s.Level == 0 {
-		s.Level = release.Of(h.Level, replyHasMarksOf05(text))
-	}
-	if mayBe05 := s.Level == 0 && h.Error != ""; !mayBe05 { // A failure of 0.5 may lack its marks.
-		if err := release.Accept(s.Host, s.Level); err != nil {
-			return err
-		}
+	s.Level = h.Level
+	if err := release.Accept(s.Host, s.Level); err != nil {
+		return err
 	}
 	if err := jsonform.Unmarshal(text, reply); err != nil {
 		return fmt.Errorf("%s: the reply is not understood: %w", s.Host, err)

@@ -56,7 +56,7 @@ type state struct {
 	IsPrimary    bool
 	IsClient     bool // It is meant to have no disks.
 	HasGoodDisks bool
-	Peers        int      // How many are configured. An agent of 0.5 does not tell.
+	Peers        int      // How many are configured.
 	Connected    []string // The names of its connected peers.
 
 	Refusals, Plan []string            // for stepCheck
@@ -69,12 +69,7 @@ type state struct {
 
 // Handler returns the agent's handler for the requests of this package. setup is the path of urbdsetup.
 func Handler(setup string) remote.Handler {
-	return remote.Handle(func(caller release.Level, q *request, s *state) error {
-		if q.Service != nil && caller < release.Level06 && CheckName(q.Resource) == nil {
-			if own, _ := servicefile.Read(q.Resource); own.HasKeyFile() {
-				return fmt.Errorf("the service has a key file, which urbd %v would drop. Run the command on a node that is upgraded", caller)
-			}
-		}
+	return remote.Handle(func(_ release.Level, q *request, s *state) error {
 		return s.do(q, setup)
 	})
 }

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/internal/proc/shell"
-	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/internal/remote"
 	"github.com/urbd/urbd/internal/service/promoter"
 	"github.com/urbd/urbd/internal/service/servicefile"
@@ -52,9 +51,6 @@ func (j *Job) incomplete(err error) error {
 func check(nodes []*node, want *servicefile.Service) error {
 	var refusals []error
 	for _, n := range nodes {
-		if want.HasKeyFile() && n.session.Level < release.Level06 {
-			return fmt.Errorf("%s runs urbd %v, which opens no LUKS. Install this release there first", n.name, n.session.Level)
-		}
 		if err := n.ask(request{Step: stepCheck, Service: want}); err != nil {
 			return err
 		}

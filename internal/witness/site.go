@@ -171,7 +171,7 @@ func (s *site) serve(c *session, linked func()) {
 
 // grant carries out a wish. It returns the resource if the wish was for a link.
 func (s *site) grant(c *session, hello *link.Hello) (*resource, error) {
-	c.release = hello.Level()
+	c.release = hello.Release
 	if err := release.Accept("the server", c.release); err != nil {
 		return nil, err
 	}

@@ -41,7 +41,8 @@ type Client struct {
 	err     error
 	unwatch func() bool
 
-	told   atomic.Uint32 // The level in the greeting, or 0.
+	greeted chan struct{} // It is closed when the level of the server has been accepted.
+
 	steps  atomic.Uint64
 	status folder.Status
 	state  folder.State
@@ -57,7 +58,7 @@ type waiter struct {
 // NewClient talks to a server through two pipes, which it takes over and closes when ctx ends. end is called once when they
 // are closed. It waits for the server, unless that has fallen silent, and may know why the server has ended.
 func NewClient(ctx context.Context, in, out *os.File, patience time.Duration, end func(isSilent bool) error) *Client {
-	c := &Client{in: in, out: &frameWriter{file: out}, end: end, ended: make(chan struct{})}
+	c := &Client{in: in, out: &frameWriter{file: out}, end: end, ended: make(chan struct{}), greeted: make(chan struct{})}
 	c.unwatch = context.AfterFunc(ctx, c.closePipes)
 	go func() {
 		defer close(c.ended)
@@ -99,7 +100,7 @@ func (c *Client) Sent() int64 {
 	return c.out.written
 }
 
-// awaitGreeting returns the level that the server has told, or 0. It has no time limit, because ssh may be asking for a password.
+// awaitGreeting returns the level of the server, unless that is refused. It has no time limit, because ssh may be asking for a password.
 func awaitGreeting(in *bufio.Reader) (told release.Level, _ error) {
 	const mostLines = 1000
 	for range mostLines {
@@ -108,7 +109,7 @@ func awaitGreeting(in *bufio.Reader) (told release.Level, _ error) {
 		case err != nil && err != bufio.ErrBufferFull:
 			return 0, err
 		case string(line) == greeting:
-			return told, nil
+			return told, release.Accept(receiver, told)
 		}
 		if _, err := fmt.Sscanf(string(line), levelStart+"%d", &told); err == nil && told > release.Newest {
 			return 0, release.Accept(receiver, told) // Its greeting may be another one.
@@ -123,20 +124,14 @@ const (
 	sender   = "the backup's sender"
 )
 
-// accept refuses a server that is too old. It is for the answer to the first call.
-func (c *Client) accept(hasMarksOf05 bool) error {
-	return release.Accept(receiver, release.Of(release.Level(c.told.Load()), hasMarksOf05))
-}
-
 // receive hands the server's frames to their waiters, until that is no longer possible.
 func (c *Client) receive(patience time.Duration) error {
 	pipe := &patientReader{file: c.in}
 	in := &frameReader{in: bufio.NewReader(pipe), limit: maxAnswer}
-	told, err := awaitGreeting(in.in)
-	if err != nil {
+	if _, err := awaitGreeting(in.in); err != nil {
 		return err
 	}
-	c.told.Store(uint32(told))
+	close(c.greeted)
 	pipe.patience = patience
 	var unpacker unpacker
 	for {
@@ -207,6 +202,11 @@ func (c *Client) lost() error {
 }
 
 func (c *Client) ask(k kind, payload []byte, w waiter) ([]byte, error) {
+	select {
+	case <-c.greeted: // A server that is refused must get nothing to do.
+	case <-c.ended:
+		return nil, c.err
+	}
 	w.answer = make(chan []byte, 1)
 	c.asking.Lock()
 	c.mu.Lock()

@@ -1,13 +1,10 @@
 package link
 
 import (
-	"cmp"
 	"context"
-	"errors"
 
 	"github.com/urbd/urbd/internal/backup/block"
 	"github.com/urbd/urbd/internal/backup/folder"
-	"github.com/urbd/urbd/internal/release"
 )
 
 // The methods in this file do what those of the same names in package folder do. They end with the context of NewClient.
@@ -15,7 +12,7 @@ import (
 // Do is folder.Do.
 func (c *Client) Do(path string, o folder.Order, progress folder.Progress) (out folder.Outcome, err error) {
 	err = c.call(call{Method: "List", Folder: []byte(path), Order: o}, waiter{progress: progress}, &out)
-	if err = cmp.Or(c.accept(outcomeHasMarksOf05(o, &out, err)), err); err != nil {
+	if err != nil {
 		return folder.Outcome{}, err
 	}
 	for i := range out.States {
@@ -39,12 +36,8 @@ func checkState(s *folder.State) error {
 
 // OpenWriter is folder.OpenWriter.
 func (c *Client) OpenWriter(path, known string) error {
-	var answer statusOf05
-	if err := c.call(call{Method: "NewWriter", Folder: []byte(path), Known: known}, waiter{}, &answer); err != nil {
-		return err
-	}
-	c.status = answer.Status
-	if err := c.accept(answer.hasMarksOf05()); err != nil || c.status.Newest == nil {
+	err := c.call(call{Method: "NewWriter", Folder: []byte(path), Known: known}, waiter{}, &c.status)
+	if err != nil || c.status.Newest == nil {
 		return err
 	}
 	return checkState(c.status.Newest)
@@ -166,7 +159,7 @@ func (c *Client) Extent(_ context.Context, volume int, run block.Run) (part bloc
 	return part, nil
 }
 
-// ReadRuns is that of folder.Reader. A receiver of 0.5 can only read a single run.
+// ReadRuns is that of folder.Reader.
 func (c *Client) ReadRuns(_ context.Context, volume int, runs []block.Run, take func(*block.Batch) error) error {
 	q := call{Method: "ReadRuns", Volume: volume, Runs: runs}
 	if take == nil {
@@ -177,21 +170,10 @@ func (c *Client) ReadRuns(_ context.Context, volume int, runs []block.Run, take 
 	return c.call(q, waiter{take: take}, nil)
 }
 
-// canCompare returns errors.ErrUnsupported for a receiver of 0.5.
-func (c *Client) canCompare() error {
-	if release.Level(c.told.Load()) < release.Level06 {
-		return errors.ErrUnsupported
-	}
-	return nil
-}
-
 // HashesOf is that of folder.Reader.
 func (c *Client) HashesOf(_ context.Context, volume int, runs []block.Run, digest block.Hash) ([]block.Hash, error) {
 	var answer []byte
-	err := c.canCompare()
-	if err == nil {
-		err = c.call(call{Method: "HashesOf", Volume: volume, Runs: runs, Digest: digest}, waiter{}, &answer)
-	}
+	err := c.call(call{Method: "HashesOf", Volume: volume, Runs: runs, Digest: digest}, waiter{}, &answer)
 	if err != nil {
 		return nil, err
 	}
@@ -200,9 +182,6 @@ func (c *Client) HashesOf(_ context.Context, volume int, runs []block.Run, diges
 
 // DifferencesTo is that of folder.Reader.
 func (c *Client) DifferencesTo(_ context.Context, volume int, base string, found func(block.Run) error) error {
-	if err := c.canCompare(); err != nil {
-		return err
-	}
 	take := func(b *block.Batch) error {
 		return b.Each(func(r block.Run, _ []byte, _ []block.Hash) error { return found(r) })
 	}

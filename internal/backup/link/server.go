@@ -24,7 +24,6 @@ type server struct {
 	base string
 	out  *frameWriter
 
-	told      release.Level // The level in the calls of the client, or 0.
 	hasOpened bool
 	dir       *confined.Dir
 	writer    *folder.Writer
@@ -104,15 +103,10 @@ func (s *server) serve(ctx context.Context, in *frameReader) error {
 	}
 }
 
-// accept refuses a client that is more than one release away.
-func (s *server) accept(hasMarksOf05 bool) error {
-	return release.Accept(sender, release.Of(s.told, hasMarksOf05))
-}
-
 // noteSteps keeps the folder for a client that makes progress.
 func (s *server) noteSteps(steps []byte) error {
-	if err := s.accept(beatHasMarksOf05(steps)); err != nil || s.writer == nil || bytes.Equal(steps, s.steps) {
-		return err
+	if s.writer == nil || bytes.Equal(steps, s.steps) {
+		return nil
 	}
 	s.steps = append(s.steps[:0], steps...)
 	return s.writer.Alive()
@@ -146,8 +140,7 @@ func (s *server) answer(ctx context.Context, payload []byte) (err error) {
 	if err := jsonform.Unmarshal(payload, &c); err != nil {
 		return malformed("%.200v", err)
 	}
-	s.told = c.Level
-	if err := s.accept(c.hasMarksOf05()); err != nil {
+	if err := release.Accept(sender, c.Level); err != nil {
 		return err
 	}
 	var result any
@@ -186,7 +179,7 @@ func (s *server) open(ctx context.Context, c call) (_ any, err error) {
 		if s.writer, s.dir, err = folder.OpenWriter(s.base, path, c.Known); err != nil {
 			return nil, err
 		}
-		return statusFor05(s.writer.Status()), nil
+		return s.writer.Status(), nil
 	case "NewReader":
 		if s.dir, err = confined.OpenDir(s.base, path, false); err != nil {
 			return nil, err

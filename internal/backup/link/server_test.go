@@ -3,10 +3,12 @@ package link
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -29,6 +31,7 @@ func frame(k kind, payload []byte) []byte {
 
 func calls(all ...call) (frames []byte) {
 	for _, c := range all {
+		c.Level = cmp.Or(c.Level, release.Current)
 		frames = append(frames, frame(kindCall, must(json.Marshal(c)))...)
 	}
 	return frames
@@ -84,8 +87,7 @@ func TestInputPastTheLimitsIsRefused(t *testing.T) {
 		"no JSON":              {frame(kindCall, []byte("[")), "not understood"},
 		"blocks first":         {blocks(0, 1), "out of place"},
 		"a second folder":      {slices.Concat(opened, opened), "out of place"},
-		"a sender of 0.4":      {slices.Concat(opened, calls(call{Method: "Prune"})), "sender runs urbd 0.4 or older"},
-		"a beat of 0.4":        {frame(kindBeat, nil), "sender runs urbd 0.4 or older"},
+		"a sender of 0.5":      {frame(kindCall, []byte(`{"method":"List"}`)), "the backup's sender runs urbd 0."},
 		"a later sender":       {calls(call{Level: release.Newest + 1, Method: "List"}), "upgrade this machine"},
 		"a long path":          {calls(call{Method: "NewWriter", Folder: make([]byte, MaxPath+1)}), "cannot have"},
 		"no volume":            {slices.Concat(opened, blocks(0, 1)), "out of order"},
@@ -192,19 +194,34 @@ func TestOnlyProgressKeepsTheFolder(t *testing.T) {
 	for s.writer.Alive() == nil { // From then on, each try to renew the lease shows as an error.
 		time.Sleep(10 * time.Millisecond)
 	}
-	if same, next, of04 := s.noteSteps([]byte{1}), s.noteSteps([]byte{2}), s.noteSteps(nil); same != nil || next == nil || !release.IsRefusal(of04) {
-		t.Errorf("without a step: %v; with one: %v; from 0.4: %v", same, next, of04)
+	if same, next := s.noteSteps([]byte{1}), s.noteSteps([]byte{2}); same != nil || next == nil {
+		t.Errorf("without a step: %v; with one: %v", same, next)
 	}
 }
 
 func TestVanishedServerIsGivenUp(t *testing.T) {
 	_, clientOut := pipe(t)
 	clientIn, serverOut := pipe(t)
-	io.WriteString(serverOut, "Welcome\n"+greeting)
+	fmt.Fprintf(serverOut, "Welcome\n%s%d\n%s", levelStart, release.Current, greeting)
 	c := NewClient(context.Background(), clientIn, clientOut, 100*time.Millisecond, func(bool) error { return nil })
 	defer c.Close()
 	if err := c.OpenWriter("r0", ""); !errors.Is(err, ErrSilent) {
 		t.Errorf("the client gets %v", err)
+	}
+}
+
+// A receiver of 0.5 tells no level, and would carry out a call that has reached it.
+func TestRefusedServerGetsNoCall(t *testing.T) {
+	serverIn, clientOut := pipe(t)
+	clientIn, serverOut := pipe(t)
+	io.WriteString(serverOut, greeting)
+	c := NewClient(t.Context(), clientIn, clientOut, Patience, func(bool) error { return nil })
+	defer c.Close()
+	if err := c.OpenWriter("r0", ""); !release.IsRefusal(err) {
+		t.Errorf("the client gets %v", err)
+	}
+	if sent := must(io.ReadAll(serverIn)); bytes.Contains(sent, []byte("NewWriter")) {
+		t.Errorf("the server gets %q", sent)
 	}
 }
 

@@ -10,7 +10,6 @@ import (
 	"github.com/urbd/urbd/internal/backup"
 	"github.com/urbd/urbd/internal/backup/farcopy"
 	"github.com/urbd/urbd/internal/backup/restic"
-	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/internal/remote"
 )
 
@@ -40,9 +39,6 @@ type node struct {
 
 func (j *Job) ask(n *node, q request) error {
 	if q.Schedule != nil && q.Schedule.IsRestic {
-		if n.Level < release.Level06 {
-			return fmt.Errorf("%s runs urbd %v, which does not store in restic. Install this release there first", n.Host, n.Level)
-		}
 		q.Keys = j.Keys
 	}
 	n.reply = reply{}

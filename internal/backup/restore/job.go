@@ -253,9 +253,7 @@ func (j *Job) begin(ctx context.Context, begun control.Restore) error {
 func (j *Job) compare(ctx context.Context, base string) error {
 	for i, v := range j.Volumes {
 		d, err := findDifferences(ctx, j.from, v, j.targets[i].(readableTarget), base, j.progressOf)
-		if errors.Is(err, errors.ErrUnsupported) {
-			return j.check(ctx)
-		} else if err != nil {
+		if err != nil {
 			return fmt.Errorf("%s: %w", j.Place, err)
 		}
 		j.differences = append(j.differences, d)
@@ -286,9 +284,6 @@ func (j *Job) checkUndo(ctx context.Context) error {
 		if err != nil {
 			break
 		}
-	}
-	if errors.Is(err, errors.ErrUnsupported) {
-		err = undo.Check(ctx, progress)
 	}
 	if errors.Is(err, backup.ErrDamaged) {
 		_ = j.Place.Suspect(ctx, j.Undo, j.Stderr) // The user hears of the damage in any case.

@@ -43,7 +43,7 @@ const (
 )
 
 type request struct {
-	Do       step // An agent of 0.5 has other steps under the key Step, and must take none of them.
+	Do       step
 	Resource string
 	Name     string
 	Taken    time.Time // With stepChoose, the instant of the state that is meant.

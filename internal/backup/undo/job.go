@@ -13,7 +13,6 @@ import (
 	"github.com/urbd/urbd/internal/backup/farcopy"
 	"github.com/urbd/urbd/internal/backup/folder"
 	"github.com/urbd/urbd/internal/cli/terminal"
-	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/internal/remote"
 )
 
@@ -76,14 +75,12 @@ func (j *Job) reach(host string) error {
 	if n.standing = r.Standing; err == nil && n.Down != "" {
 		err = fmt.Errorf("%s: %s", host, n.Down)
 	}
-	if err == nil && session.Level >= release.Level06 {
-		j.nodes = append(j.nodes, n)
-		return nil
+	if err != nil {
+		_ = session.Close() // err says more.
+		return err
 	}
-	if hasAnswered := session.Close() == nil; hasAnswered && session.Level < release.Level06 {
-		return fmt.Errorf("%s runs a release of urbd that knows no snapshots. Install %v there", host, release.Current)
-	}
-	return err
+	j.nodes = append(j.nodes, n)
+	return nil
 }
 
 // begin reaches the nodes, and lists the place.

@@ -76,11 +76,6 @@ func (s *Service) HasSameParts(other *Service) bool {
 	return slices.Equal(s.Mounts, other.Mounts) && slices.Equal(s.Addresses, other.Addresses) && slices.Equal(s.Units, other.Units)
 }
 
-// HasKeyFile reports whether a mount needs LUKS to be opened. s may be nil.
-func (s *Service) HasKeyFile() bool {
-	return s != nil && slices.ContainsFunc(s.Mounts, func(m Mount) bool { return m.KeyFile != "" })
-}
-
 // Equal reports whether the two are the same in everything. Either may be nil.
 func (s *Service) Equal(other *Service) bool { return reflect.DeepEqual(s, other) }
 

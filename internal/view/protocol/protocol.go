@@ -55,8 +55,6 @@ type Request struct {
 	// CopiesOf asks for no view, but for a block as it is on each good disk. Accept has the daemon's own disk forget the
 	// checksum of a block of which no good disk has a good copy. Both Answers have the Copies that were there, or a Refusal.
 	CopiesOf, Accept *Block
-
-	requestOf05
 }
 
 // Block names a block of a volume, and the checksum of its content where that matters.
@@ -86,8 +84,6 @@ type Answer struct {
 	Doubted   []Place
 	Data      []byte
 	Copies    []Copy
-
-	answerOf05
 }
 
 // Copy is a block on one disk.
@@ -114,7 +110,7 @@ type Volume struct {
 
 // SendRequest writes a request with the level of this program.
 func SendRequest(w io.Writer, q Request) error {
-	q.Level, q.requestOf05 = release.Current, requestFor05
+	q.Level = release.Current
 	return Send(w, q)
 }
 
@@ -123,13 +119,12 @@ func ReceiveRequest(r *bufio.Reader) (q Request, _ error) {
 	if err := Receive(r, &q); err != nil {
 		return q, err
 	}
-	q.Level = release.Of(q.Level, q.hasMarksOf05())
 	return q, release.Accept("the program that asks for the view", q.Level)
 }
 
 // SendAnswer writes an answer with the level of this program.
 func SendAnswer(w io.Writer, a Answer) error {
-	a.Level, a.answerOf05 = release.Current, answerFor05
+	a.Level = release.Current
 	return Send(w, a)
 }
 
@@ -138,7 +133,6 @@ func ReceiveAnswer(r *bufio.Reader) (a Answer, _ error) {
 	if err := Receive(r, &a); err != nil {
 		return a, fmt.Errorf("the daemon does not answer: %w", err)
 	}
-	a.Level = release.Of(a.Level, a.hasMarksOf05())
 	return a, release.Accept("the daemon", a.Level)
 }
 

@@ -21,8 +21,7 @@ func Remove(ctx context.Context, address string, k Key) error {
 	return ask(ctx, address, k, Hello{Wish: WishRemove})
 }
 
-// Bar is Remove for a resource that goes on with other keys. The witness then refuses the old ones. A witness of 0.5 only
-// forgets the resource.
+// Bar is Remove for a resource that goes on with other keys. The witness then refuses the old ones.
 func Bar(ctx context.Context, address string, k Key) error {
 	return ask(ctx, address, k, Hello{Wish: WishRemove, Bars: true})
 }

@@ -95,7 +95,7 @@ func (d *dialer) begin(ctx context.Context, c provedConn) (*Link, error) {
 	if err != nil {
 		return nil, err
 	}
-	return start(c, w.Level(), d.Resource)
+	return start(c, w.Release, d.Resource)
 }
 
 // offer has the other end of c prove the key, and hands the connection to Dial. The error of the hello goes to outcome.

@@ -142,7 +142,7 @@ func TestLink(t *testing.T) {
 		if err != nil || ReadMessage(secure, new(Hello)) != nil {
 			return
 		}
-		secure.Write(AppendFrame(MessageFrame(Welcome{Version: Version, Features: 0xff}), Control, []byte("answer")))
+		secure.Write(AppendFrame(MessageFrame(Welcome{Release: release.Level06}), Control, []byte("answer")))
 		for channel, body, err := ReadFrame(secure, nil); err == nil; channel, body, err = ReadFrame(secure, nil) {
 			heard <- fmt.Sprintf("%d %.20s", channel, body)
 		}
@@ -155,7 +155,7 @@ func TestLink(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	l, err := Dial(ctx, Params{Address: address, Key: key, Resource: &Resource{Name: "payroll"}, Calls: calls, Trouble: func(err error) { t.Error(err) }})
-	if err != nil || l.Release != release.Level05 {
+	if err != nil || l.Release != release.Level06 {
 		t.Fatalf("%+v: %v", l, err)
 	}
 	expect := func(want string) {

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/urbd/urbd/internal/release"
-	"github.com/urbd/urbd/transport/wire"
 )
 
 // This file has the messages, which are JSON. A reader passes over keys that it does not know.
@@ -28,17 +27,10 @@ const Version = 124
 // Greeting is what each end says of itself in its first message.
 type Greeting struct {
 	Release release.Level `json:"release,omitempty"`
-
-	// Only 0.5 reads these two. They are the level of DRBD's protocol, and the feature flags.
-	Version  uint32 `json:"version,omitempty"`
-	Features uint32 `json:"features,omitempty"`
 }
 
 // Ours is the greeting of this program.
-var Ours = Greeting{Release: release.Current, Version: Version, Features: wire.FeaturesOfUrbd | wire.FFWitness05}
-
-// Level returns the level of the release that has sent g. No release before 0.5 knows of witnesses.
-func (g Greeting) Level() release.Level { return release.Of(g.Release, true) }
+var Ours = Greeting{Release: release.Current}
 
 // Hello is a caller's first message.
 type Hello struct {
@@ -48,7 +40,7 @@ type Hello struct {
 	Bars     bool      `json:"bars,omitempty"` // With WishRemove: no key of the resource is ever to get a link again.
 }
 
-// News is what a witness tells on a link after its Welcome, and after each change. 0.5 tells none.
+// News is what a witness tells on a link after its Welcome, and after each change.
 type News struct {
 	Reaches     uint32 `json:"reaches"` // A bit for the node-id of each server that has a link.
 	CannotStore bool   `json:"cannot_store,omitempty"`

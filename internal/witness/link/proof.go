@@ -149,7 +149,7 @@ func greet(secure net.Conn, hello Hello) (w Welcome, err error) {
 	if err := ReadMessage(secure, &w); err != nil {
 		return w, err
 	}
-	if err := release.Accept("the witness", w.Level()); err != nil {
+	if err := release.Accept("the witness", w.Release); err != nil {
 		return w, err
 	}
 	if w.Refusal != "" {

@@ -20,7 +20,7 @@ func agentVerbs() []verb.Verb {
 		Options: []verb.Option{{Name: "only", Arg: getopt.Required,
 			Help: "Give RESOURCE:DISK to refuse every other resource and disk, and all handlers. The disk may be a file, and no daemon is started."}},
 	}}
-	for _, name := range remote.VerbsOf05 {
+	for _, name := range remote.FormerVerbs {
 		all = append(all, verb.Verb{Name: name, IsExpert: true, Run: runAgent, Example: name, Help: "another name of " + remote.Verb})
 	}
 	return all
@@ -34,7 +34,7 @@ func runAgent(c *verb.Call) int {
 		resource, disk, _ := strings.Cut(c.Last("only"), ":")
 		handlers = map[remote.Feature]remote.Handler{remote.Provision: provision.Handler(&provision.Confinement{Resource: resource, Disk: disk})}
 	}
-	if err := remote.Serve(c.In, c.Out, c.Verb.Name, handlers); err != nil {
+	if err := remote.Serve(c.In, c.Out, handlers); err != nil {
 		return c.Refuse(verb.ExitExecute, err, "Run 'urbdadm init' or another command that reaches all nodes instead.")
 	}
 	return 0
