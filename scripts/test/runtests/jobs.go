@@ -197,21 +197,21 @@ var jobs = []job{
 		commands:  []string{deps, "go run ./scripts/test/guest -shell"},
 	},
 
-	// Beside other programs. KUBE_BIN is a folder with helm, kube-apiserver and etcd, and BLOCKSTOR is blockstor's source tree.
+	// Beside other programs. KUBE_BIN is a folder with helm, kube-apiserver and etcd.
 	{
 		name: "interop", about: "beside kernel DRBD, case by case",
 		variables: []variable{{"RUN", "."}, kernel},
 		commands:  []string{deps, "go run ./scripts/test/interop -run $RUN"},
 	},
 	{
-		name: "ecosystem", about: "Pacemaker, libvirt, QEMU, monitoring and LINSTOR's commands, then chart-test and blockstor-test",
-		variables: []variable{{"BLOCKSTOR", ""}, {"KUBE_BIN", ""}, kernel},
+		name: "ecosystem", about: "Pacemaker, libvirt, QEMU, monitoring and LINSTOR's commands, then chart-test",
+		variables: []variable{{"KUBE_BIN", ""}, kernel},
 		commands: []string{
 			deps + " pacemaker pacemaker-cli-utils corosync resource-agents libvirt-daemon libvirt-daemon-driver-qemu libvirt-clients " +
 				"prometheus prometheus-node-exporter monitoring-plugins-contrib curl cryptsetup-bin",
 			"go test -count=1 -v -tags ecosystem ./scripts/test/native/ecosystem",
 			"env GOFLAGS=-tags=ecosystem " + guestTest + "-timeout 30m -run ^TestUnits_OfDRBD$|^TestEcosystem_",
-			chartTest, blockstorTest,
+			chartTest,
 		},
 	},
 	{
@@ -257,17 +257,6 @@ var jobs = []job{
 		commands:  []string{kubeletDeps, imageOfChart, "env KUBE_BIN=$KUBE_BIN scripts/test/kubelets/bench"},
 	},
 	{
-		name: "blockstor-test", about: "blockstor, from the source tree BLOCKSTOR, drives urbd through a volume's life",
-		variables: []variable{{"BLOCKSTOR", ""}, {"KUBE_BIN", ""}},
-		commands:  []string{blockstorTest},
-	},
-	{
-		name: "blockstor-e2e", about: "blockstor's own end-to-end scenarios: those that are known to pass, or those named in SCENARIOS",
-		variables: []variable{{"BLOCKSTOR", ""}, {"KUBE_BIN", ""}, {"SCENARIOS", ""}},
-		commands: []string{deps + " curl iptables jq python3 socat",
-			"env BLOCKSTOR=$BLOCKSTOR SCENARIOS=$SCENARIOS " + kubernetesTest + "-run ^TestBlockstorScenarios$"},
-	},
-	{
 		name: "utils-tests", about: "the command tests of drbd-utils, from its source tree SOURCE",
 		variables: []variable{{"SOURCE", ""}},
 		commands:  []string{"make build", deps + " clitest jq", "scripts/test/utils-tests $SOURCE"},
@@ -297,11 +286,10 @@ const (
 	inPieces       = "after TIME no test begins, and RESUME=1 leaves out those that have passed"
 	imageOfChart   = "make image ARCHES=amd64 VERSION=" + tree.Current // The chart asks for that tag.
 	chartTest      = kubernetesTest + "-run ^TestChart"
-	blockstorTest  = "env BLOCKSTOR=$BLOCKSTOR " + kubernetesTest + "-run ^TestBlockstor$"
 )
 
 // kernel appears in no command: the Makefile exports it as URBD_GUEST_KERNEL, for all of its targets.
 var kernel = variable{"KERNEL", ""}
 
 // pathVariables are made absolute, because a test runs in the folder of its package.
-var pathVariables = []string{"FILE", "BLOCKSTOR", "KUBE_BIN"}
+var pathVariables = []string{"FILE", "KUBE_BIN"}

@@ -1,4 +1,3 @@
-// Package kubernetes has tests on a real kube-apiserver and etcd, in which no kubelet takes part. helm
-// and the API server judge the chart in scripts/dist/chart ("make long JOB=chart-test"), and the control plane
-// blockstor drives urbd ("make long JOB=blockstor-test"). The tests have the build tag "ecosystem".
+// Package kubernetes has tests on a real kube-apiserver and etcd, in which no kubelet takes part. helm and the API server
+// judge the chart in scripts/dist/chart ("make long JOB=chart-test"). The tests have the build tag "ecosystem".
 package kubernetes
