@@ -31,7 +31,7 @@ func machines(t testing.TB, o lab.Options, prepare func(*servicelab.Machine)) se
 // This is the story of the guests' TestService_Database without ublk. It is the quicker way to look into a failure.
 func TestDatabase(t *testing.T) {
 	if *faults == 0 {
-		t.Skip("the guests play this story in make long JOB=thorough; here it needs -faults")
+		t.Skip("the guests play this story in make test-all; here it needs -faults")
 	}
 	all := machines(t, lab.Options{DiskMB: 128, Flakey: true}, func(m *servicelab.Machine) { m.ConfigurePostgres(servicelab.Address) })
 	// mkfs makes thousands of small writes, which take minutes through the stand-in for ublk on a busy machine.

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"strconv"
 	"testing"
 	"time"
@@ -28,7 +27,7 @@ type world struct {
 	states          map[int]prefix // The steps that each state of the folder has shown, by its number.
 }
 
-// TestEveryImageIsAPrefix meets each trouble once. "make long JOB=view-storm" has it go on for longer.
+// TestEveryImageIsAPrefix meets each trouble once.
 func TestEveryImageIsAPrefix(t *testing.T) {
 	seed := lab.Seed()
 	t.Logf("again: URBD_SEED=%d", seed)
@@ -39,10 +38,8 @@ func TestEveryImageIsAPrefix(t *testing.T) {
 	w.prepareBackups()
 	w.load.start()
 	defer w.load.stop()
-	seconds, _ := strconv.Atoi(os.Getenv("URBD_STORM"))
-	troubles := w.troubles()
-	for round, end := 0, time.Now().Add(time.Duration(seconds)*time.Second); round < len(troubles) || time.Now().Before(end); round++ {
-		w.round(troubles[round%len(troubles)])
+	for _, trouble := range w.troubles() {
+		w.round(trouble)
 	}
 	t.Logf("%v; steps of the lanes: %v", w.counts, w.load.progress())
 }

@@ -2,14 +2,8 @@ package main
 
 import tree "github.com/urbd/urbd/internal/cli/build"
 
-// jobs are the runs of "make long": those that take too long for "make test", or that need more than this tree.
+// jobs are the runs of "make long": those that take too long for "make test-all", or that need more than this tree.
 var jobs = []job{
-	{
-		name: "thorough", about: `"make test", or its stages in ONLY, with the expensive tests that it leaves out; for each release`,
-		variables: []variable{{"ONLY", ""}},
-		commands:  []string{deps, "go run ./scripts/test/runtests thorough $ONLY..."},
-	},
-
 	// On this machine.
 	{
 		name: "shake", about: "tests while goroutines are held up at random",
@@ -72,11 +66,6 @@ var jobs = []job{
 		commands:  []string{endlessTest + "-run PowerCut|OneChangedByte ./internal/backup/folder -cuts 8 -bytes 100 -seed $SEED"},
 	},
 	{
-		name: "view-storm", about: "views and single backups of a real cluster under load while things break",
-		variables: []variable{{"SECONDS", "600"}, {"SEED", ""}},
-		commands:  []string{storm + endlessTest + "-run ^TestEveryImageIsAPrefix$ ./internal/view/e2e"},
-	},
-	{
 		name: "new-start", about: "a PostgreSQL service is lost with all its nodes, and runs again on new ones by the manual's steps",
 		commands: []string{"go test -count=1 -v -timeout 20m -run ^TestManual_NewStartOfAService$ ./internal/provision/e2e -new-start"},
 	},
@@ -92,6 +81,10 @@ var jobs = []job{
 	{
 		name: "service-rests", about: "each kind of change reaches a promoter that rests",
 		commands: []string{"go test -count=1 -v -timeout 15m -run TestEventsEndARest ./internal/service/e2e -rests"},
+	},
+	{
+		name: "interrupted-growth", about: "apply is killed while it has stopped a service to grow the volume",
+		commands: []string{"go test -count=1 -timeout 10m ./internal/service/e2e -v -run TestInterruptedGrowth -interrupt"},
 	},
 	{
 		name: "debian-units", about: "Debian's own units of nginx, Samba and the NFS server as a service; it downloads their packages",
@@ -167,10 +160,6 @@ var jobs = []job{
 		commands:  []string{deps, "env URBD_FAULTS=$N " + longGuestTest + "-v -run TestService_"},
 	},
 	{
-		name: "interrupted-growth", about: "apply is killed while it has stopped a service to grow the volume",
-		commands: []string{"go test -count=1 -timeout 10m ./internal/service/e2e -v -run TestInterruptedGrowth -interrupt"},
-	},
-	{
 		name: "upgrade-test", about: "daemons are replaced, by those of the commit OTHER if it is given",
 		variables: []variable{{"N", "50"}, {"OTHER", ""}, kernel},
 		commands:  []string{deps, "env URBD_UPGRADES=$N " + longGuestTest + "-v -other=$OTHER -run TestUpgrade_"},
@@ -204,20 +193,20 @@ var jobs = []job{
 		commands:  []string{deps, "go run ./scripts/test/interop -run $RUN"},
 	},
 	{
-		name: "ecosystem", about: "Pacemaker, libvirt, QEMU, monitoring and LINSTOR's commands, then chart-test",
-		variables: []variable{{"KUBE_BIN", ""}, kernel},
+		name: "ecosystem", about: "Pacemaker, libvirt, QEMU, monitoring and LINSTOR's commands",
+		variables: []variable{kernel},
 		commands: []string{
 			deps + " pacemaker pacemaker-cli-utils corosync resource-agents libvirt-daemon libvirt-daemon-driver-qemu libvirt-clients " +
 				"prometheus prometheus-node-exporter monitoring-plugins-contrib curl cryptsetup-bin",
 			"go test -count=1 -v -tags ecosystem ./scripts/test/native/ecosystem",
 			"env GOFLAGS=-tags=ecosystem " + guestTest + "-timeout 30m -run ^TestUnits_OfDRBD$|^TestEcosystem_",
-			chartTest,
 		},
 	},
 	{
 		name: "chart-test", about: "the Helm chart before helm and a kube-apiserver, from the folder KUBE_BIN",
 		variables: []variable{{"KUBE_BIN", ""}},
-		commands:  []string{chartTest, "go -C ./cmd/urbd-csi/internal/kube test -count=1 -v -tags ecosystem -run ^TestChart ."},
+		commands: []string{"go test -count=1 -v -timeout 2h -tags ecosystem ./scripts/test/native/kubernetes -run ^TestChart",
+			"go -C ./cmd/urbd-csi/internal/kube test -count=1 -v -tags ecosystem -run ^TestChart ."},
 	},
 	{
 		name: "claims", about: "the life of Kubernetes' claims under three real kubelets",
@@ -275,17 +264,15 @@ var jobs = []job{
 
 // The parts that several jobs have in common.
 const (
-	deps           = "scripts/deps"
-	storm          = "env URBD_STORM=$SECONDS URBD_SEED=$SEED "
-	endlessTest    = "go test -count=1 -v -timeout 0 "
-	guestTest      = "go run ./scripts/test/guesttest "
-	longGuestTest  = guestTest + "-cpus 2 -timeout 3h "
-	kubernetesTest = "go test -count=1 -v -timeout 2h -tags ecosystem ./scripts/test/native/kubernetes "
-	kubeletDeps    = deps + " containerd containernetworking-plugins curl qemu-utils"
-	suite          = "go run ./scripts/test/suites -tree $SOURCE -tests $TESTS -for $TIME $RESUME?-resume -suite "
-	inPieces       = "after TIME no test begins, and RESUME=1 leaves out those that have passed"
-	imageOfChart   = "make image ARCHES=amd64 VERSION=" + tree.Current // The chart asks for that tag.
-	chartTest      = kubernetesTest + "-run ^TestChart"
+	deps          = "scripts/deps"
+	storm         = "env URBD_STORM=$SECONDS URBD_SEED=$SEED "
+	endlessTest   = "go test -count=1 -v -timeout 0 "
+	guestTest     = "go run ./scripts/test/guesttest "
+	longGuestTest = guestTest + "-cpus 2 -timeout 3h "
+	kubeletDeps   = deps + " containerd containernetworking-plugins curl qemu-utils"
+	suite         = "go run ./scripts/test/suites -tree $SOURCE -tests $TESTS -for $TIME $RESUME?-resume -suite "
+	inPieces      = "after TIME no test begins, and RESUME=1 leaves out those that have passed"
+	imageOfChart  = "make image ARCHES=amd64 VERSION=" + tree.Current // The chart asks for that tag.
 )
 
 // kernel appears in no command: the Makefile exports it as URBD_GUEST_KERNEL, for all of its targets.
