@@ -2,6 +2,15 @@ package sim
 
 // This file times the troubles of a cluster's life so that they happen while states change. A handshake, a transaction
 // or a new generation takes about a millisecond, so a trouble after a fixed pause would seldom interrupt any of them.
+//
+// Aimed lives leave some things out. No disk is set back and no node is replaced unless the cluster is whole and no handler
+// refuses resyncs. No image is restored that is from before a resize. A client gets a new disk, and not its former one,
+// once the history has been filled. A life that sets disks back never switches al-updates off. A node is not promoted while
+// it lacks a volume. Quorum is not switched off while a generation has been begun that is on no disk. Two Primaries write
+// to separate halves of a volume whenever one of them has no disk. A volume must not outgrow a small disk, but that is
+// checked only if all other disks have met the small one. No volume shrinks, and internal meta data never move. A
+// connection may be refused for its size after the option size was raised, or beside a larger disk of day 0; the operator
+// then repeats the resize.
 
 // aim is the state of an aimed life, in which most troubles wait for a change of state.
 type aim struct {

@@ -10,6 +10,32 @@ import (
 	"github.com/urbd/urbd/replication/md"
 )
 
+// No cluster life does the following:
+//
+//   - Without quorum, or with fencing or two Primaries: promoting a node that lacks answered writes, or beside a Primary
+//     that it can't see: Nothing in such a configuration knows better than the operator.
+//   - "primary --force" on a disk that lacks answered writes, and --discard-my-data on the node that has them: The command
+//     gives up those data.
+//   - invalidate or a new disk while other nodes lack data, except in the repairs that clustercheck.go lists: It may
+//     destroy the only copy.
+//   - Without a record: a promotion before a new disk of day 0 has met its peers: That disk calls itself UpToDate, and
+//     nothing knows better (docs/internals/cluster.md).
+//   - del-peer on a node without an attached disk, and forget-peer on only some nodes, under quorum: The node then counts
+//     other voters than its peers do.
+//   - resume-io under a fencing policy: It tells the node that the peer is fenced.
+//   - A flush under protocol A or B: It promises the peers only an order there, which the lives of pairs judge.
+//
+// These are not the operator's fault, and cluster lives still lack them:
+//
+//   - There are no kernel nodes, and no node works without any configured peer.
+//   - No link breaks between two Primaries that keep no record.
+//   - The only good disk is detached by force only in lives with free promotion.
+//   - The only good disk gets no I/O errors without a record, after a vote was lost, or under pass_on. In those lives no
+//     disk begins to fail while a daemon is paused, a stream is held up, or an invalidate, disconnect, detach, outdate or
+//     resize is under way, because the other copy may be about to go.
+//   - No life loses a vote while disks fail.
+//   - Faults in the middle of a resize are left to aimed lives and the sweep.
+
 // saga is a random life of a cluster of 2 to 7 nodes.
 type saga struct {
 	*Cluster

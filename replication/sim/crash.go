@@ -74,6 +74,15 @@ const (
 //   - Each block in which it may differ from an image of the other node has a bit on one of them. If a bit is missing,
 //     a pair with those superblocks is booted, because a full sync may be due.
 //   - A pair that is booted from images becomes equal again, and lacks nothing that was reported stable.
+//
+// Two outcomes of a booted pair are counted and printed, and do not fail: a split brain that both nodes report, and
+// unrelated data after a torn superblock. Both need an operator, and their data are not checked. With v09 meta data the
+// history may be older or newer than the UUIDs, because it lies in another sector, as with DRBD.
+//
+// The images have v08 and v09, internal and external meta data, and activity logs of one, two and four stripes. They lack
+// writes that are torn within a sector, indexed meta data (which have another layout and the same order), a move of meta
+// data by resize, and a second connected peer. Moves and the offline tools have tests of their own that interrupt them: "go
+// test -run Interrupted ./replication/sim ./replication/md/mdfile".
 func CrashImages(seed uint64, want int, log func(string)) (report CrashReport, fail *Failure) {
 	c := &crash{Story: newCrashStory(seed), rng: Rand{seed ^ 0xc4a5}, want: want, known: map[uint64]bool{}}
 	c.chance = []float64{0.03, 0.1, 0.3}[c.rng.Intn(3)]

@@ -58,5 +58,11 @@
 //   - After a repair all disks are equal, all nodes agree on the roles, and split brain was reported only if
 //     generations did part. Where there are promoters, the cluster must become whole while they still try.
 //
-// docs/internals/testing.md says what the judges excuse, and what no life does.
+// # What the judges excuse
+//
+// check.go lists the outcomes that a pair's checks accept, and venture.go what no life of a pair does. For clusters those
+// lists are in clustercheck.go and clusterlife.go. A special kind of life has its own in its file: aim.go, kernels.go,
+// rot.go and sumsjudge.go.
+//
+// No life has an older release: two nodes either have all of urbd's abilities, or take each other for kernels.
 package sim

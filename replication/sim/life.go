@@ -37,7 +37,8 @@ type Options struct {
 	// V08 gives a cluster two disks with v08 meta data. All its other nodes are clients.
 	V08 bool
 	// Far puts one disk of a cluster at another site: all its connections have allow-remote-read no. The nodes
-	// always keep a record, because DRBD's count gives each site a quorum of its own.
+	// always keep a record, because DRBD's count gives each site a quorum of its own. No vote is lost and no node is
+	// replaced, because both sites could then write. The far node never becomes a client.
 	Far bool
 	// Kernels has the nodes of a cluster offer only DRBD's features, so that they take each other for kernels.
 	Kernels bool

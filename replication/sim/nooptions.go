@@ -12,6 +12,8 @@ import (
 
 // This file has the lives of those who set no option and never type --force. Their operator knows nothing of the
 // cluster's state, and tries to promote any node at any time.
+//
+// Two of three such lives are those of a pair. Their disks do not fail, and no daemon is replaced.
 
 // carelessLife is such a life. All its writes have FUA, so the oracle demands each answered write from every later read.
 type carelessLife struct {

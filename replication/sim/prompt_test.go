@@ -11,6 +11,9 @@ import (
 
 // This file checks that routine work on a whole cluster never waits for a time-out. The lives demand only that a
 // cluster becomes whole in the end, so they do not notice such a wait.
+//
+// The test has no power cuts, and no requests are under way on the node that it works on. With two Primaries it demotes one
+// if a resync waits for that (docs/internals/cluster.md). "-cluster.seeds 500" runs more than the usual two seeds.
 
 // promptly is longer than a lease and some retries of a transaction, and shorter than the core's time-outs.
 const promptly = 8 * Second

@@ -11,6 +11,8 @@ import (
 // This file has lives that consist of races. In a race a few writes reach some disks long before the others, and short
 // troubles fall into that time, mostly during a resync. Other lives seldom get there: their resyncs are short, their
 // troubles last long, and later writes cover up what was lost.
+//
+// A race has up to four troubles. No disk stays slow for more than 100 seconds of a repair.
 
 const racesPerLife = 8
 

@@ -10,6 +10,9 @@ import (
 
 // This file checks promise 5 in lives with Options.Sick. One node gets a fault that stays, and the healthy majority has
 // to write meanwhile, also after it has lost its Primary.
+//
+// The fault lasts 40 seconds, and a write is due within seven. The Primary's own disk hangs only in scenarios, because the
+// simulator's shell cannot give a disk up.
 
 const (
 	sicknessLasts = 40 * Second

@@ -14,7 +14,35 @@ import (
 )
 
 // This file reads the stories that the explorer of package record writes, and has the real cores play them.
-// docs/internals/testing.md describes the format.
+//
+// A story looks like this:
+//
+//	# A line like this is a comment.
+//	disks: a b
+//	primary: a
+//	without rule: 7
+//	a loses b
+//	a draws a generation
+//	a stores its vote
+//	a reports to c
+//	settle ac
+//
+// The nodes are a, b and c. At first they are all connected, and the Primary has written. "without rule" is optional. Each
+// further line is a step; storysteps_test.go lists the steps.
+//
+// The stories without a rule are in testdata/stories, and "go test ./replication/internal/record -update" writes them anew.
+// The intact cores have to pass all of them. Each is played once more with its rule taken out of the real cores, by a
+// switch that only tests can reach. Without the rule the simulator finds this:
+//
+//   - Rules 10, 11, 12: The shortest story fails: a record forgets one that counts (10), or a replaced Primary answers a
+//     read.
+//   - Rules 1, 3, 6, 7, 13: The layer below the record stops the shortest story, mostly because the tie-breaker has heard
+//     of the new generation. A story with a detour fails: an answered write is lost (1, 6), a record forgets one that
+//     counts (3, 7), or a replaced Primary answers a read (13).
+//   - Rules 2, 4, 5, 8, 9: Nothing. The real cores do not follow these stories to their end. They drop no voter that DRBD's
+//     count still needs (4, 9), take up a proposed generation by themselves (5), and refuse a second Primary in a
+//     transaction (8). Only the explorer shows that these five rules are needed.
+//   - Rules 29 to 33: No failure is required. Only the explorer shows that the rules of two Primaries are needed.
 
 var (
 	storyFile  = stdflag.String("story", "", "play the story in this `file` alone")

@@ -16,6 +16,11 @@ import (
 //
 // The explorer knows no transactions. A transaction tells a Secondary that a Primary writes out of its reach,
 // the Secondary's disk becomes Outdated, and most stories would end there. So the network is slow for those too.
+//
+// Generations and resyncs are not held back. If the cores do not get to a step, the player releases what they wait for, and
+// lets up to three seconds pass. It prints each such deviation with its line. After the last step it judges the cluster as
+// the sweep does. It cannot play the explorer's cases that have an administrator: recordend_test.go and oldvote_test.go
+// have those situations.
 
 // stepTime is how long the cores run after each step. A story has to be much shorter than a lease.
 const stepTime = 5e6

@@ -17,6 +17,32 @@ import (
 //
 // Other rot may get past. Unless a look reads it, the true value then takes its place. So the other judges can go on
 // demanding the true data of every read and every disk.
+//
+// Any block may rot at any time. In some lives only a part of the disks keep checksums, and now and then a disk is attached
+// without them, as by kernel DRBD. In full, the checks demand this:
+//
+//   - No rot in a block that must have a checksum leaves its disk, and no block without rot fails its checksum.
+//   - No rot leaves its disk while a disk in sync has a copy that fits its own checksum or hint, if all has been quiet
+//     there for five seconds.
+//   - After a repair and a scrub, every block that is not zero has a checksum on every disk that keeps them.
+//   - A block then rots on all disks but one. An application's read succeeds, the block is mended, and no disk is given up.
+//
+// They accept these cases:
+//
+//   - Other rot leaves a disk. That includes rot on the source of a resync, for which doubt_test.go has scenarios instead.
+//     Unless a look has read it, the true value takes its place. So these lives do not show how such rot spreads.
+//   - Rot in a block that is in doubt leaves a disk while there are two Primaries. The true value takes its place.
+//   - A block stays rotten after a write of a part of it, and no mend can help. It is accepted after 15 seconds, as by an
+//     operator.
+//   - A disk would learn a rotten block on its own word. It is not told that it may.
+//   - A block that has failed its checksum is not mended, mostly because a resync source has the only good copy. The rot
+//     ends after 15 seconds.
+//   - The source of a resync accepts the target's copy of a block that it cannot read. Its own may differ by a write that
+//     was never answered, until it is mended. The source gets the accepted data at once.
+//   - A block rots between a look and the one that learns its checksum. The rot ends at the second look.
+//
+// These disks are smaller than a region, and their Guards never lack memory. The area takes no room from the data, and the
+// seal is not in the superblock. Package sumcrash covers several regions, memory and seals.
 
 // ledger is what a disk's checksums have to know. The disks of a life are smaller than a region.
 type ledger struct {

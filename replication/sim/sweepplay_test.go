@@ -13,6 +13,14 @@ import (
 )
 
 // This file plays one case of the sweep: its layout, its faults, and the judgement afterwards.
+//
+// After the faults the sweep promotes whoever may be promoted, restarts all nodes, and repairs the cluster. The nodes keep
+// a record, and the checks are those of cluster lives.
+//
+// After a fault in "resize --size", the sweep gives the size by hand to a node that missed it, as an operator has to. If
+// that was a shrink, it first demotes the Primary. A volume that a story adds has no record at first, so it is judged by
+// DRBD's promise. The other volume has to keep its record, one writer and fresh reads, but the operator may help with the
+// repair.
 
 // sweepBlocks is the size of the sweep's volume in blocks of 4 KiB. One request reads all of it.
 const sweepBlocks = 16

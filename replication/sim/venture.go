@@ -11,7 +11,42 @@ import (
 // This file has the extra steps of bold lives, which are half of a pair's full lives. Their operators force commands
 // and give them without looking at the state, and their disks fail while something else is broken. The conditions in
 // this file rule out steps that would lose data by the operator's own decision, or because no copy of the data would be
-// left. docs/internals/testing.md lists those cases.
+// left.
+//
+// No life of a pair does the following, because the loss is what the operator asked for:
+//
+//   - "primary --force" after the first sync: It declares any disk good, whatever that disk lacks.
+//   - invalidate, outdate or the replacement of the only good disk; --discard-my-data on the node that has the answered
+//     writes: The command gives up those data.
+//   - "new-current-uuid --clear-bitmap" on used disks, new-current-uuid on a Secondary, after split brain, several times
+//     while the peer is away, or once when the peer's generation is in the history already, "resize --assume-clean": They
+//     tell urbd something about the data that is not true, or make it forget where two disks parted.
+//   - Under protocol A or B: a fail-over, or the loss of the Primary's disk: These protocols answer a write before the
+//     peer's disk has it.
+//   - "on-io-error pass_on" and a failed write of the only good disk: The option keeps that disk in use as Inconsistent. No
+//     good copy is left, and "primary --force" is the way on. A life that meets this by chance is repaired that way.
+//   - "disk-flushes no" or "md-flushes no" on a volatile cache: The options promise that the cache survives a power cut.
+//   - Two Primaries with "fencing resource-only": That policy outdates the peer, which a Primary refuses.
+//
+// These are not the operator's fault, and lives still lack them:
+//
+//   - Promotion of a node that sees neither its peer's disk nor a reason to trust its own happens only where each node has
+//     an oracle. Those lives use protocol C, and those with late disks have no fencing.
+//   - Sectors that stay bad, and a full thin disk, hit only a disk whose peer is in sync. Errors of the only good disk pass
+//     within a second.
+//   - A volume grows only by its size option. It never shrinks, and its meta data never move.
+//   - Two Primaries never have "on-io-error pass_on". Under that option only a disk whose peer is in sync fails a flush.
+//   - No random request spans more than two extents of the activity log, and in a life either all disks have a volatile
+//     cache or none has.
+//   - A failed write with FUA never drops the cache. A flush that is under way when the cache is dropped always fails too.
+//   - Promotion by an opener, and quorum, which cluster lives of two nodes have.
+//   - In lives with one oracle, nobody promotes a node that still shows a connection which its peer has closed. That
+//     promotion can end in a split brain.
+//   - Nobody fails over to a peer that has refused a write and is still shown as UpToDate. That promotion ends in a
+//     reported split brain, which TestPrimaryDiesKnowingOnlyOfARefusedWrite checks.
+//   - No disk begins to fail while the other disk is being invalidated, or has become the target of a resync unnoticed.
+//     Both disks would become Inconsistent, and only "primary --force" would help. A disk that is already failing does not
+//     keep the operator from invalidating the other one.
 
 // ventures are the steps that only bold lives take.
 var ventures = []struct {

@@ -245,6 +245,8 @@ func (l *life) expectOnlyRows() {
 	}
 }
 
+// TestEveryFeatureThroughAWholeLife takes a pair with a witness through both kinds of rename, a replaced node and "destroy
+// --wipe". It then searches all folders and disks for the volume's bytes. A new feature joins it with one row.
 func TestEveryFeatureThroughAWholeLife(t *testing.T) {
 	native.NeedCell(t)
 	machines := lab.New(t, lab.Options{Nodes: []string{"alpha", "beta", "delta", "far"}, DiskMB: 16})

@@ -82,6 +82,9 @@ var witnessTroubles = []struct {
 
 // TestWitnessStorm checks that no answered write is lost, and that there is never a second writer. URBD_STORM has the seconds
 // of a long run. Every step waits for its outcome, so a connection that a busy machine loses only makes the test longer.
+//
+// The two servers are behind address translation, and the witness is 100 ms away with 2 % loss. A server's death ends its
+// daemon, and loses no cache. replication/sim/untrusted_test.go has a witness that lies.
 func TestWitnessStorm(t *testing.T) {
 	end := time.Now()
 	if text := os.Getenv("URBD_STORM"); text != "" {

@@ -11,7 +11,7 @@ import (
 	"github.com/urbd/urbd/replication/internal/nodes"
 )
 
-// This file writes what the explorer finds as a story that the simulator can play. docs/internals/testing.md describes
+// This file writes what the explorer finds as a story that the simulator can play. replication/sim/story_test.go describes
 // the format.
 
 var update = flag.Bool("update", false, "write the stories that the explorer finds into the simulator's test data")

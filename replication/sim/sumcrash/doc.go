@@ -24,4 +24,11 @@
 //   - A discard of a region without sums writes nothing to the area.
 //   - Every request ends without the help of a timer, and only reads wait for a peer unless the memory is used up. The
 //     Guard gives back the memory that others need.
+//
+// The judges keep their own list of the blocks that must have a sure sum or a hint, because a Guard that forgot all of them
+// would raise no false alarm.
+//
+// The model has no second read that is wrong too, no rot or misread while a disk learns on its own word, and no write that
+// is torn within a sector. Its checksums are damaged only while no daemon runs. It plays the core's part in a question, so
+// only the simulator shows that the right peers count.
 package sumcrash

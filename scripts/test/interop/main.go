@@ -12,6 +12,14 @@
 // there; with -pairs 999,u99,9uu these alone.
 //
 // A series ends with "N rows, N passed, N failed", and the exit status 1 if any failed.
+//
+// Answers, states, flags and data are compared. UUIDs are not, nor what docs/internals/compatibility.md names as differing
+// among three nodes. Rows named rule-A-B are for the rules of drbd_uuid_compare, and a run in which no kernel reported one
+// of them fails. Kernel nodes that do not come to rest are no reference: the row runs again, six times at most.
+//
+// The rows of three run 15 nodes in one guest, so each guest needs a core of its own. Beside a storm or the simulator,
+// commands time out and even kernel nodes lose their connections. nice does not prevent that if the programs were started
+// from different terminals, because Linux may share the CPU by session.
 package main
 
 import (

@@ -2,6 +2,11 @@
 # A Kubernetes control plane and three real kubelets with containerd, in namespaces of one machine.
 # It needs root, cgroup2 and the programs that docs/internals/testing.md names, and no network.
 #
+# Outside of a guest, the kubelets have no ublk. Their block devices are loop devices on nbdfuse and qemu-nbd, which wait
+# for the next daemon, but show no growth while they are in use. A shutdown is SIGTERM to all containers, without a real
+# systemd. The nodes share one kernel, so a crash loses no cache of a lower disk, and the control plane runs outside of
+# them.
+#
 #   . "$(dirname "$0")/rig.sh"     # first, before the script does anything
 #   control_plane; boot a b c; ready a b c; kubectl get nodes
 #

@@ -11,6 +11,9 @@
 //
 // A failure ends its guest, and the remaining tests get a new one. The tests that have passed are noted in a file, so
 // a run can be done in pieces with -for and -resume.
+//
+// lists.go has the tests. A listed test that the suite declines is a failure. The guest needs a core of its own: on a
+// crowded machine a daemon answers a ping too late, and the test fails.
 package main
 
 import (

@@ -37,6 +37,9 @@ type storm struct {
 }
 
 // TestBackupStorm is a part of "make long JOB=backup-storm". TestEvery has a short storm.
+//
+// Whenever health calls the backup good, the newest state has to restore and to be as young as health says. After each
+// trouble the backup has to become good again on every node.
 func TestBackupStorm(t *testing.T) {
 	seconds, _ := strconv.Atoi(os.Getenv("URBD_STORM"))
 	if seconds == 0 {

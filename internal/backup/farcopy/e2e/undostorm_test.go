@@ -43,6 +43,11 @@ type undoStorm struct {
 }
 
 // TestUndoStorm is "make long JOB=undo-storm".
+//
+// The load knows each content that the volume has had. After each round every new state is restored, and has to equal one
+// of those that is no older than its date. All states are restored again after a pruning and at the end. No snapshot may
+// vanish or change, and each rollback has to leave the volume as its snapshot, and a snapshot that undoes it. After each
+// kill the storm removes restic's locks, in place of waiting for 30 minutes.
 func TestUndoStorm(t *testing.T) {
 	seconds, _ := strconv.Atoi(os.Getenv("URBD_STORM"))
 	if seconds == 0 {

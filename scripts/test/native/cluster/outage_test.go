@@ -43,6 +43,8 @@ func cutFor(n *native.Node, d time.Duration) time.Duration {
 
 // Outages of up to a second on a loaded link cost no connection and no request. An outage of a Secondary is the harder
 // case, because the Primary has quorum without that node.
+//
+// The test repeats an outage that a busy machine has made longer than it was meant to be.
 func TestShortOutagesCostNothing(t *testing.T) {
 	c := native.New(t, native.Options{Nodes: hosts[:3], DiskMB: diskMB, More: "options { quorum majority; on-no-quorum io-error; }", NoTimeouts: true})
 	lab.Eventually(t, time.Minute, "the first write", func() error { return promoteAndWrite(c, 0, 0) })

@@ -160,7 +160,7 @@ func (s *storm) atOnce(crash string, end func(int)) {
 }
 
 // spareLast takes care that a Primary loses its disk only while its peer has the data. Otherwise
-// the pair may lose writes that were not flushed, or need an operator. docs/internals/testing.md lists those
+// the pair may lose writes that were not flushed, or need an operator. replication/sim/check.go lists those
 // outcomes for the simulator. The storm can't tell them from defects, and would fail.
 func (s *storm) spareLast(i int) (mend func()) {
 	if i != s.primary || s.known {

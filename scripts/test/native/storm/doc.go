@@ -46,4 +46,15 @@
 //     that stands for a failure, or adjust fails.
 //   - After a mistake a wrong disk is accepted, a command with a stray argument acts, or a version of a damaged block
 //     is overwritten. A node that was down may attach a disk that is too small, but that disk must not become UpToDate.
+//
+// Apart from rot the clusters' judge excuses nothing, but some things do not happen. A round that sets a disk back has no
+// other fault. The two Primaries of a migration never write at once. While a node is away, adjust may refuse its whole
+// plan, and then has to succeed when that node is back. What a storm finds belongs in the simulator as well.
+//
+// The storm needs root and FUSE, and neither a kernel driver nor netem. TestStorm explains ONLY. The other variables are:
+//
+//   - MISTAKE=kind tries that kind of mistake first.
+//   - KEEP=1 keeps the logs of clusters that pass, too, in out/storm.
+//   - KNOWN=1 lets the disk of a pair's Primary fail at any moment, and not only while the peer is in sync. Such a run can
+//     fail by an outcome that check.go excuses, so read its failures.
 package storm

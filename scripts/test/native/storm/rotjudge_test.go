@@ -18,6 +18,18 @@ import (
 )
 
 // This file judges and counts what has become of each block that has rotted in a round.
+//
+// Blocks rot in three of four rounds of a pair, and in one of five of a cluster: on one disk each, by a bit or to zeroes.
+// No disk is invalidated or replaced meanwhile. Rot that is served or copied, or that a scrub leaves, fails the round,
+// except in the cases below. It then has to end as a finding, or as a block that a resync has saved and health names,
+// unless it is mended after all.
+//
+//   - The block was written since its checksum was last stored on any disk. The storm reads the stored pages when the round
+//     begins. The rotten disk has crashed since, or the write was of one sector.
+//   - The other copy may lack an answered write (docs/internals/checksums.md). The rotten disk has crashed: under protocol
+//     A or B, while the disks were not in sync, or in a round in which a disk has lost its cache beside a living Primary.
+//   - No other copy was in reach of a read. The rotten disk has crashed. A write before or after the read has reached no
+//     good disk, or the read has taken two seconds.
 
 // These are the ways in which rot gets out, and the ends that it may have.
 const (
