@@ -31,18 +31,21 @@ func OpenDir(base, path string, mayCreate bool) (*Dir, error) {
 		path, mkdir, open = inside, root.Mkdir, root.OpenRoot
 	}
 	root, err := open(path)
-	if errors.Is(err, fs.ErrNotExist) && !mayCreate {
-		if parent, parentErr := open(filepath.Dir(path)); parentErr == nil {
-			return nil, errors.Join(fmt.Errorf("%w: %w", ErrNotMade, err), parent.Close())
+	if errors.Is(err, fs.ErrNotExist) {
+		parent, parentErr := open(filepath.Dir(path))
+		if errors.Is(parentErr, fs.ErrNotExist) {
+			return nil, fmt.Errorf("the parent folder %s is missing (%w). Make that folder, or mount its disk", filepath.Join(base, filepath.Dir(path)), errors.Unwrap(parentErr))
+		} else if parentErr != nil {
+			return nil, parentErr
 		}
-	} else if errors.Is(err, fs.ErrNotExist) {
+		defer parent.Close()
+		if !mayCreate {
+			return nil, fmt.Errorf("%w: %w", ErrNotMade, err)
+		}
 		if err := mkdir(path, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 			return nil, err
 		}
-		if root, err = open(filepath.Dir(path)); err != nil {
-			return nil, err
-		}
-		if err := errors.Join(New(root).Sync("."), root.Close()); err != nil {
+		if err := New(parent).Sync("."); err != nil {
 			return nil, err
 		}
 		root, err = open(path)

@@ -35,7 +35,7 @@ func TestSnapshotAndRollback(t *testing.T) {
 		"snapshot demo a":                     "no place for snapshots yet",
 		"snapshot demo a --list":              "takes only the resource",
 		"snapshot other a":                    "no resource",
-		"snapshot demo a --to /srv/below/two": "no such file",
+		"snapshot demo a --to /srv/below/two": "the parent folder /srv/below is missing",
 		"rollback demo":                       "give a resource and a snapshot",
 		"rollback demo a":                     "no place for snapshots yet",
 	} {
