@@ -100,7 +100,7 @@ func (c *Client) Sent() int64 {
 	return c.out.written
 }
 
-// awaitGreeting returns the level of the server, unless that is refused. It has no time limit, because ssh may be asking for a password.
+// awaitGreeting returns the level of the server, unless that is refused.
 func awaitGreeting(in *bufio.Reader) (told release.Level, _ error) {
 	const mostLines = 1000
 	for range mostLines {
@@ -126,7 +126,8 @@ const (
 
 // receive hands the server's frames to their waiters, until that is no longer possible.
 func (c *Client) receive(patience time.Duration) error {
-	pipe := &patientReader{file: c.in}
+	// ssh may be asking for a password. sshd allows two minutes for that, and the greeting has a little longer.
+	pipe := &patientReader{c.in, patience * 5 / 4}
 	in := &frameReader{in: bufio.NewReader(pipe), limit: maxAnswer}
 	if _, err := awaitGreeting(in.in); err != nil {
 		return err

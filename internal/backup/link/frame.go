@@ -96,16 +96,14 @@ func failureOf(err error) []byte {
 // ErrSilent says that the other side has given no sign of life within the patience.
 var ErrSilent = errors.New("the other side has fallen silent")
 
-// patientReader fails when a read gets nothing for too long. With a patience of 0 it waits for ever.
+// patientReader fails when a read gets nothing for too long.
 type patientReader struct {
 	file     *os.File
 	patience time.Duration
 }
 
 func (r *patientReader) Read(b []byte) (int, error) {
-	if r.patience > 0 {
-		_ = r.file.SetReadDeadline(time.Now().Add(r.patience)) // A file without deadlines never waits.
-	}
+	_ = r.file.SetReadDeadline(time.Now().Add(r.patience)) // A file without deadlines never waits.
 	n, err := r.file.Read(b)
 	return n, asSilence(err, r.patience)
 }
@@ -186,9 +184,11 @@ func (w *frameWriter) write(b []byte) error {
 	return nil
 }
 
+func beatPeriod(patience time.Duration) time.Duration { return min(time.Second, patience/8) }
+
 // beat sends signs of life until stop is closed or one cannot be sent.
 func (w *frameWriter) beat(patience time.Duration, stop <-chan struct{}, payload func() []byte) error {
-	ticker := time.NewTicker(min(time.Second, patience/8))
+	ticker := time.NewTicker(beatPeriod(patience))
 	defer ticker.Stop()
 	for {
 		select {

@@ -29,6 +29,8 @@ type server struct {
 	writer    *folder.Writer
 	reader    *folder.Reader
 
+	disk *stallDetector
+
 	steps       []byte // It is the payload of the client's last sign of life.
 	packer      packer
 	unpacker    unpacker
@@ -37,9 +39,10 @@ type server struct {
 
 // Serve answers a Client until its input ends, a call fails, or the client has been silent for longer than patience. If base
 // is not empty, the client gets only folders there. in and out have to be in non-blocking mode, or else patience has no effect.
-// The client has been told of the error that Serve returns, if it still listens.
+// The client has been told of the error that Serve returns, if it still listens. If the disk hangs, Serve leaves a goroutine behind
+// that waits for it, and the process has to end.
 func Serve(in, out *os.File, base string, patience time.Duration) error {
-	s := &server{base: base, out: &frameWriter{file: out, patience: patience}}
+	s := &server{base: base, out: &frameWriter{file: out, patience: patience}, disk: newStallDetector(patience)}
 	if err := s.out.write(fmt.Appendf(nil, "\n%s%d\n%s", levelStart, release.Current, greeting)); err != nil {
 		return err
 	}
@@ -47,11 +50,19 @@ func Serve(in, out *os.File, base string, patience time.Duration) error {
 	defer cancel()
 	go func() {
 		defer cancel()
-		_ = s.out.beat(patience, ctx.Done(), s.progressPayload) // The next answer fails in the same way.
+		_ = s.out.beat(patience, ctx.Done(), s.signOfLife) // The next answer fails in the same way.
 	}()
-	err := s.serve(ctx, &frameReader{in: bufio.NewReader(&patientReader{in, patience}), limit: maxPayload})
-	// The folder is free before the client hears of the end, so that it can try again at once.
-	if err = errors.Join(err, s.close()); err != nil {
+	ended := make(chan error, 1)
+	go func() {
+		err := s.serve(ctx, &frameReader{in: bufio.NewReader(&patientReader{in, patience}), limit: maxPayload})
+		ended <- errors.Join(err, s.close()) // The folder is free before the client hears of the end, so that it can try again at once.
+	}()
+	var err error
+	select {
+	case err = <-ended:
+	case err = <-s.disk.stalled:
+	}
+	if err != nil {
 		_ = s.out.send(kindFailure, failureOf(err))
 	}
 	return err
@@ -75,13 +86,15 @@ func (s *server) progress(done, total int64) {
 	s.total.Store(total)
 }
 
-func (s *server) progressPayload() []byte {
+func (s *server) signOfLife() []byte {
+	s.disk.tick()
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, uint64(s.done.Load())), uint64(s.total.Load()))
 }
 
 func (s *server) serve(ctx context.Context, in *frameReader) error {
 	for {
 		k, payload, err := in.next()
+		s.disk.frames.Add(1)
 		switch {
 		case err == io.EOF:
 			return nil
@@ -100,6 +113,7 @@ func (s *server) serve(ctx context.Context, in *frameReader) error {
 		if err != nil {
 			return err
 		}
+		s.disk.frames.Add(1)
 	}
 }
 

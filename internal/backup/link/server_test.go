@@ -227,7 +227,7 @@ func TestRefusedServerGetsNoCall(t *testing.T) {
 
 // A sender that gives way, or waits for an answer of its user, has not vanished.
 func TestIdleSidesGiveSignsOfLife(t *testing.T) {
-	const patience = 80 * time.Millisecond
+	const patience = time.Minute
 	theirIn, clientOut := pipe(t)
 	clientIn, _ := pipe(t)
 	c := NewClient(t.Context(), clientIn, clientOut, patience, func(bool) error { return nil })
@@ -236,7 +236,7 @@ func TestIdleSidesGiveSignsOfLife(t *testing.T) {
 	serverIn, ourOut := pipe(t)
 	ourIn, serverOut := pipe(t)
 	ended := make(chan error)
-	go func() { ended <- Serve(serverIn, serverOut, "", 8*time.Second) }()
+	go func() { ended <- Serve(serverIn, serverOut, "", patience) }()
 	fromServer := bufio.NewReader(ourIn)
 	if told, err := awaitGreeting(fromServer); err != nil || told != release.Current {
 		t.Fatal(told, err)

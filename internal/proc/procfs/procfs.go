@@ -38,6 +38,15 @@ func parseStat(stat string) (p Process, ok bool) {
 	return Process{stat[begin+1 : end], int(field(parent)), int(field(group)), time.Duration(field(started)) * tick}, true
 }
 
+// BytesMoved returns how many bytes a process has read and written, also through pipes and sockets. It returns false if the
+// process has ended, or if the kernel does not count.
+func BytesMoved(pid int) (bytes int64, ok bool) {
+	var read, written int64
+	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid)) // An empty text has no counts.
+	_, err := fmt.Sscanf(string(text), "rchar: %d\nwchar: %d", &read, &written)
+	return read + written, err == nil
+}
+
 // BootID returns the kernel's identity of this boot, or "" if it cannot be read.
 func BootID() string {
 	id, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")

@@ -1,0 +1,42 @@
+package link
+
+import (
+	"fmt"
+	"os"
+	"sync/atomic"
+	"time"
+
+	"github.com/urbd/urbd/internal/proc/procfs"
+)
+
+// A stallDetector notices a server whose disk hangs. Such a server still sends its signs of life, so the client would wait for ever.
+//
+// The detector counts those signs, and not time. None is sent while the client takes no data, and that wait is no fault of the disk.
+type stallDetector struct {
+	frames  atomic.Uint64 // It grows before and after each frame, so it is odd while the server works on one, and while it closes the folder.
+	stalled chan error
+
+	timeout, period time.Duration
+	lastFrames      uint64
+	lastBytes       int64
+	waited          time.Duration
+}
+
+// newStallDetector allows more time than the patience, because a flush to a slow disk is one long wait.
+func newStallDetector(patience time.Duration) *stallDetector {
+	return &stallDetector{stalled: make(chan error, 1), timeout: patience * 5 / 2, period: beatPeriod(patience)}
+}
+
+// tick is called for each sign of life.
+func (d *stallDetector) tick() {
+	const enough = 4 << 10 // The signs of life and the detector itself read and write less.
+	bytes, isCounted := procfs.BytesMoved(os.Getpid())
+	frames := d.frames.Load()
+	if d.waited += d.period; !isCounted || frames%2 == 0 || frames != d.lastFrames || bytes >= d.lastBytes+enough {
+		d.waited = 0
+	}
+	d.lastFrames, d.lastBytes = frames, bytes
+	if d.waited > d.timeout && len(d.stalled) == 0 {
+		d.stalled <- fmt.Errorf("the folder's disk has not answered for %v. Check that disk or share, and repeat the command", d.timeout)
+	}
+}
