@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -15,7 +14,6 @@ import (
 	"github.com/urbd/urbd/internal/backup/restic"
 	"github.com/urbd/urbd/internal/pattern"
 	"github.com/urbd/urbd/internal/remote"
-	"github.com/urbd/urbd/internal/textfile"
 )
 
 // This file reads the name of a repository of restic, and what opens it. No error shows a secret.
@@ -24,10 +22,6 @@ var (
 	resticScheme = pattern.Lazy(`^[a-z][a-z0-9]*:`)
 	// A user's name may have an @, a password may have a slash, and rclone takes its keys in the name of a remote.
 	resticPassword = pattern.Lazy(`://[^/]*:[^/]*@|://[^/:\[]*:[0-9]*[^0-9/].*@|^rclone:.*,[a-z0-9_]*(pass|password|password2|secret|key|token|sas_url)=`)
-	envLine        = pattern.Lazy(`^(?:export\s+)?([A-Za-z_][A-Za-z0-9_]*)=(.*)$`)
-	// envValue matches what a shell would take as it stands: a word, or a text in quotes. A comment may follow.
-	envValue    = pattern.Lazy(`^(?:'([^']*)'|"([^"$\\\x60]*)"|([^\s'"$\\\x60;&|<>()~][^\s'"$\\\x60;&|<>()]*))?(?:\s+#.*)?$`)
-	ownVariable = pattern.Lazy(`^RESTIC_(REPOSITORY|PASSWORD)`)
 )
 
 // parseRestic takes what restic's --repo does. A folder gets its whole path.
@@ -59,65 +53,14 @@ func (p Place) WithKeys(passwordFile, envFile string) (_ Place, err error) {
 	if p.Keys != nil {
 		keys = *p.Keys
 	}
-	if passwordFile != "" {
-		text, err := readSecret(passwordFile)
-		if keys.Password = strings.TrimSpace(text); err != nil { // restic reads such a file in the same way.
-			return p, err
-		}
+	if keys, err = readKeys(keys, p.Restic, passwordFile, envFile); err != nil {
+		return p, err
 	}
-	if envFile != "" {
-		if keys.Env, err = readEnv(envFile); err != nil {
-			return p, err
-		}
-	}
-	switch {
-	case keys.Password == "" && passwordFile != "":
-		return p, fmt.Errorf("%s is empty. Write the password into it", passwordFile)
-	case keys.Password == "":
+	if !hasPassword(keys) {
 		return p, fmt.Errorf("this node has no password for %s. Add --password-file, and --env-file if the store has keys. Only root has those that the nodes remember", p)
 	}
 	p.Keys = &keys
 	return p, nil
-}
-
-func readSecret(path string) (string, error) {
-	const longest = 64 << 10
-	file, err := os.Open(path) // It may be a pipe.
-	if err != nil {
-		return "", err
-	}
-	defer file.Close()
-	text, err := io.ReadAll(io.LimitReader(textfile.NewReader(file), longest+1))
-	if err == nil && (len(text) > longest || !utf8.Valid(text) || bytes.IndexByte(text, 0) >= 0) {
-		err = fmt.Errorf("%s is no short text in UTF-8. Name another file", path)
-	}
-	return string(text), err
-}
-
-// readEnv reads lines of NAME=VALUE. It refuses a line that would mean something else to a shell.
-func readEnv(path string) (env []string, _ error) {
-	text, err := readSecret(path)
-	if err != nil {
-		return nil, err
-	}
-	for i, line := range strings.Split(text, "\n") {
-		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
-			continue
-		}
-		parts := envLine().FindStringSubmatch(line)
-		if parts == nil {
-			return nil, fmt.Errorf("line %d of %s is not understood. Write it as NAME=VALUE", i+1, path)
-		}
-		name, value := parts[1], parts[2]
-		if ownVariable().MatchString(name) {
-			return nil, fmt.Errorf("line %d of %s sets %s, which the place and --password-file do. Remove that line", i+1, path, name)
-		}
-		if parts = envValue().FindStringSubmatch(value); parts == nil {
-			return nil, fmt.Errorf("a shell would change the value in line %d of %s. Write the value out in single quotes, with nothing behind them", i+1, path)
-		}
-		env = append(env, name+"="+strings.Join(parts[1:], ""))
-	}
-	return env, nil
 }
 
 // repository is for a place that is one. alive may be nil.

@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"os"
 	"strings"
 	"testing"
 )
@@ -21,22 +20,6 @@ func TestNameOfARepositoryHasNoSecret(t *testing.T) {
 	} {
 		if _, err := parseRestic(location); (err != nil) != hasSecret || err != nil && strings.Contains(err.Error(), "sesame") {
 			t.Errorf("%s: %v", location, err)
-		}
-	}
-}
-
-func TestEnvFileMeansWhatItDoesToAShell(t *testing.T) {
-	const refused = "refused"
-	path := t.TempDir() + "/keys"
-	for line, want := range map[string]string{
-		`A=a/b+c=#~`: `A=a/b+c=#~`, `A=`: `A=`, `A=abc # my key`: `A=abc`, `export A="a b" # my key`: `A=a b`, `A='$x;"\'`: `A=$x;"\`,
-		`export A="a";`: refused, `export A=1 B=2`: refused, `A=$HOME/key`: refused, `A="$HOME"`: refused, `A=~/key`: refused, "A=`id`": refused, `A='a`: refused,
-	} {
-		if err := os.WriteFile(path, []byte(line), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		if got, err := readEnv(path); (err != nil) != (want == refused) || err == nil && strings.Join(got, "") != want {
-			t.Errorf("%s gives %q, %v", line, got, err)
 		}
 	}
 }

@@ -94,6 +94,7 @@ var rules = []rule{
 	// The features. The daemon imports parts of them, which therefore have narrower rules.
 	{dir: "internal/verb", allow: []string{"control/config", "internal/cli/...", "internal/health", zerolog}},
 	{dir: "internal/backup", allow: toolParts},
+	{dir: "internal/backup/envfile", allow: []string{"mvdan.cc/sh/v3/expand", "mvdan.cc/sh/v3/syntax"}},
 	{dir: "internal/backup/restic", allow: append([]string{"github.com/hanwen/go-fuse/v2/fuse"}, toolParts...)},
 	{dir: "internal/backup/restore", allow: append([]string{"replication/engine/grains"}, toolParts...)},
 	{dir: "internal/backup/farcopy", allow: []string{"internal/..."}},

@@ -21,6 +21,7 @@ import (
 	"github.com/urbd/urbd/internal/backup/folder"
 	"github.com/urbd/urbd/internal/pattern"
 	"github.com/urbd/urbd/internal/pause"
+	"github.com/urbd/urbd/internal/proc/procfs"
 	"github.com/urbd/urbd/internal/proc/program"
 )
 
@@ -40,7 +41,7 @@ type Repository struct {
 
 // These are the failures of restic that its callers tell apart.
 var (
-	ErrPassword = errors.New("the password does not open the repository. Check the file of --password-file")
+	ErrPassword = errors.New("the password does not open the repository. Check the file of --password-file or --env-file")
 	errLocked   = fmt.Errorf("%w, or a restic that was killed has left a lock", folder.ErrBusy)
 	errMissing  = missing{}
 	errFaulty   = errors.New("restic has found errors in the repository")
@@ -138,7 +139,8 @@ func (r *Repository) environment() (env []string) {
 		}
 	}
 	// Newer releases list only the snapshots of RESTIC_HOST, which a file of keys may have for the backups of other programs.
-	return slices.Concat(env, r.Env, []string{"RESTIC_REPOSITORY=" + r.withLogin(), "RESTIC_PASSWORD=" + r.Password, "RESTIC_HOST="})
+	// Reports of progress would pass for progress.
+	return slices.Concat(env, r.Env, []string{"RESTIC_REPOSITORY=" + r.withLogin(), "RESTIC_PASSWORD=" + r.Password, "RESTIC_HOST=", "RESTIC_PROGRESS_FPS="})
 }
 
 // withLogin returns the location, with the login of a REST server from Env. restic 0.14 takes that only in the URL.
@@ -231,10 +233,9 @@ func (r *Repository) watch(ctx context.Context, pid int, c *run, limit time.Dura
 	const enough = 64 << 10
 	moved, since := int64(0), time.Now()
 	for pause.For(ctx, time.Second) == nil {
-		var read, written int64
-		text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid)) // A kernel that does not count leaves restic to its own limits.
-		if _, err := fmt.Sscanf(string(text), "rchar: %d\nwchar: %d", &read, &written); err != nil || read+written >= moved+enough {
-			if moved, since = read+written, time.Now(); r.Alive != nil {
+		total, isCounted := procfs.BytesMoved(pid) // A kernel that does not count leaves restic to its own limits.
+		if !isCounted || total >= moved+enough {
+			if moved, since = total, time.Now(); r.Alive != nil {
 				r.Alive()
 			}
 		} else if c.isIdle != nil && c.isIdle() {

@@ -61,13 +61,13 @@ func TestLifeOfARepository(t *testing.T) {
 func TestRefusals(t *testing.T) {
 	s := newSite(t)
 	s.put("wrong", "open-barley")
-	s.put("own", "RESTIC_PASSWORD=open-sesame")
+	s.put("own", "RESTIC_PASSWORD=open-barley")
 	for script, said := range map[string]string{
 		"backup r0 $PLACE --password-file wrong --env-file keys": "the password does not open",
 		"backup --list $PLACE":                                             "Add --password-file",
 		"backup --list $PLACE --password-file /dev/null":                   "is empty",
 		"backup --list $PLACE $KEYS/absent":                                "keys/absent",
-		"backup --list $PLACE --password-file own --env-file own":          "sets RESTIC_PASSWORD",
+		"backup --list $PLACE --env-file own":                              "the password does not open",
 		"backup --list $PLACE --password-file own --env-file password":     "line 1 of password is not understood",
 		"backup --list $PLACE-absent $KEYS":                                "holds no backup",
 		"backup --list restic:rest:http://me:open-sesame@127.0.0.1/ $KEYS": "has a password",
