@@ -183,7 +183,8 @@ func (s sender) resource(r *control.Resource) {
 	s.put(promotionScore, float64(promotion.Score), r.Name)
 	s.flag(forceFailures, info.FailIO, r.Name)
 	service := health.ServiceOf(servicefile.Look(r.Name))
-	s.health(health.Judge(r, health.Context{Now: time.Now(), Service: service, Backup: farcopy.Look(r.Name)}))
+	repositories, _ := farcopy.ReadFindings(r.Name) // Most resources have none, and health tells of a damaged file.
+	s.health(health.Judge(r, health.Context{Now: time.Now(), Service: service, Backup: farcopy.Look(r.Name), Repositories: repositories}))
 	s.service(r.Name, service)
 	if latest := r.Scrubs().Latest; latest.IsActive() {
 		s.put(scrubProgress, float64(latest.Done)/float64(max(latest.Total, 1)), r.Name)

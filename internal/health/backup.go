@@ -20,6 +20,7 @@ type Backup struct {
 }
 
 func (j *judge) backup() {
+	j.repositories()
 	b := j.Backup
 	if b == nil {
 		j.snapshots()

@@ -110,6 +110,8 @@ type Context struct {
 	Backup *farcopy.Backup
 	// DamagedSnapshots are those that this node has last seen damaged.
 	DamagedSnapshots []string
+	// Repositories has what this node has last found wrong with each repository of the resource, by its place.
+	Repositories map[string]farcopy.Findings
 	// Rescued is what the resyncs after crashes have saved on this node, the newest first.
 	Rescued []rescued.Summary
 }

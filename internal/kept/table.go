@@ -57,6 +57,7 @@ var (
 	RemovedBy    = add(Row{Root: VarLib, Pattern: "removed-by/NAME.json", AtRename: Follows, AtEnd: Removed})
 	Disk         = add(Row{Root: VarLib, Pattern: "disks/NAME.NODE.VOLUME", AtRename: Follows, AtEnd: Removed})
 	DiskSize     = add(Row{Root: VarLib, Pattern: "drbd-minor-MINOR.lkbd", AtEnd: Removed})
+	Inventory    = add(Row{Root: VarLib, Pattern: "backup-inventory/NAME.json", AtRename: Follows, AtEnd: Removed})
 	Renaming     = add(Row{Root: VarLib, Pattern: "renames/NAME"}) // It is a link to the new name. See rule 2.
 )
 
@@ -105,6 +106,8 @@ var (
 	_            = add(Row{Root: VarLib, Pattern: "bin"})       // The chart copies the tools here.
 	_            = add(Row{Root: VarLib, Pattern: "volumes"})   // The CSI driver keeps its disks here, and removes them itself.
 	PoolNote     = add(Row{Root: VarLib, Pattern: "pool.json"}) // It tells the CSI driver which pool that folder should have.
+
+	BackupDamage = add(Row{Root: VarLib, Pattern: "backup-damage/KEY.json"}) // It is about a repository, which outlasts its resource.
 
 	NodeKey     = add(Row{Root: VarLib, Pattern: "node-key.json"})
 	NodeKeyCopy = add(Row{Root: Run, Pattern: "node-key.json"})

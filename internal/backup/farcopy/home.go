@@ -65,6 +65,17 @@ func KeysOf(place string) (earlier *Keys) {
 	return earlier
 }
 
+// ResourceAt returns a resource of this node whose home is a place, or "".
+func ResourceAt(place string) string {
+	all := homes()
+	for _, path := range slices.Sorted(maps.Keys(all)) {
+		if f, _ := kept.Place.Parse(path); all[path].Place == place {
+			return f.Resource
+		}
+	}
+	return ""
+}
+
 // NoteDamage has this node remember which snapshots are damaged in the place with an ID, if that is a home.
 func NoteDamage(id string, snapshots []string) (err error) {
 	for path, h := range homes() {

@@ -35,6 +35,8 @@ type Listing struct {
 	TakesSeveral bool `json:"-"`
 	// IsInDoubt says that a repository takes no state until it has been mended.
 	IsInDoubt bool `json:"-"`
+	// Warnings say what a repository has lost beside the damage of its States. They are sentences without a full stop.
+	Warnings []string `json:"-"`
 }
 
 // List reads what a folder holds.

@@ -14,4 +14,6 @@
 //  2. No snapshot is ever changed. All that changes is a further note, so a store that only appends will do.
 //  3. A piece has the version that it has in the parent only if the daemon has noted no write to it since.
 //  4. Only snapshots with our tag are forgotten, and only after every snapshot of the repository has been read.
+//  5. restic runs without a cache, so each command reads what a new machine would read.
+//  6. Nothing is pruned without a check just before.
 package restic

@@ -1,9 +1,9 @@
 package restic
 
 import (
-	"bytes"
 	"cmp"
 	"context"
+	"crypto/rand"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -16,7 +16,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/internal/backup/folder"
-	"github.com/urbd/urbd/internal/jsonform"
 	"github.com/urbd/urbd/internal/stored"
 )
 
@@ -29,7 +28,13 @@ const (
 	noteTag  = "urbd-note="  // The value is a note, in base64.
 	stateTag = "urbd-state=" // It tells a person the name and the key of a state. No program reads it.
 
+	// A note may have these beside its noteTag. They are no keys of the note, because 0.6 would refuse those.
+	settingsTag = "urbd-settings=" // With State. The value is a copy of the note of the settings, in base64.
+	lostTag     = "urbd-lost="     // With Damage. All states were read, and only those with these keys have failed. Dots end the keys.
+
 	noteFile = "note" // It is the one file in the snapshot of a note.
+
+	hostPrefix = "urbd-" // It begins the host name of a snapshot. All snapshots of 0.6 have the host name "urbd".
 )
 
 var noteKind = stored.Kind{Next: "Remove that snapshot with 'restic forget'"}
@@ -66,6 +71,7 @@ type snapshot struct {
 	Time time.Time `json:"time"`
 	Tree string    `json:"tree"`
 	Tags []string  `json:"tags"`
+	Host string    `json:"hostname"`
 }
 
 func (s *snapshot) tag(prefix string) string {
@@ -77,13 +83,18 @@ func (s *snapshot) tag(prefix string) string {
 	return ""
 }
 
+func (s *snapshot) hasOwnHost() bool { return strings.HasPrefix(s.Host, hostPrefix) }
+
 // state is a folder.State with its snapshots.
 type state struct {
 	folder.State
 	key        string
 	data, note snapshot
 
-	isRewritten bool // The data are no longer as they were noted, as after "restic repair snapshots". That puts no other state in doubt.
+	// isLost says that the snapshot of the data is unreadable, or no longer as it was noted, as after "restic repair snapshots".
+	// That puts no other state in doubt.
+	isLost     bool
+	isVerified bool // All of the state has been read since the last damage was found.
 }
 
 // A catalog is what the snapshots of a repository say together.
@@ -91,36 +102,37 @@ type catalog struct {
 	settings
 	settingsTurn int64 // That of their note.
 
-	snapshots []snapshot
-	notes     []note  // They are sorted by their turns.
-	states    []state // The oldest is first.
-	damage    string  // It is empty unless the repository is in doubt.
+	snapshots  []snapshot
+	unreadable []string // The IDs of the snapshots that the store has, and that restic cannot load.
+	notes      []note   // They are sorted by their turns.
+	states     []state  // The oldest is first.
+	damage     string   // It is empty unless the repository is in doubt.
+	repairTurn int64    // The turn of the last note with IsMended.
+
+	vanished []string // These states should be there by this node's inventory, and are not.
 }
 
-// readCatalog takes no lock, and so writes nothing. It returns errMissing only if there is no repository.
+// readCatalog takes no lock, and writes nothing to the store. It returns errMissing only if there is no repository.
 func (r *Repository) readCatalog(ctx context.Context) (*catalog, error) {
-	for tries := 1; ; tries++ {
-		var out bytes.Buffer
-		listing := &run{args: []string{"snapshots", "--json", "--no-lock"}, out: &out, patience: firstPatience}
-		if err := r.do(ctx, listing); err != nil {
-			return nil, err
-		}
-		if words := listing.said.all(); saysSkipped().MatchString(words) { // It may be one that is being forgotten.
-			if tries < 3 {
-				continue
-			}
-			return nil, fmt.Errorf("restic cannot read all snapshots: %s. Check the store", listing.said.gist())
-		}
-		var all []snapshot
-		if err := jsonform.Unmarshal(out.Bytes(), &all); err != nil {
-			return nil, fmt.Errorf("restic's list of snapshots is not understood: %.200w", err)
-		}
-		return catalogOf(all)
+	began := time.Now()
+	all, unreadable, err := r.listSnapshots(ctx)
+	if errors.Is(err, errMissing) {
+		r.Memory.takeInventory(nil, began)
 	}
+	if err != nil {
+		return nil, err
+	}
+	c, err := catalogOf(all, unreadable...)
+	if err != nil {
+		return nil, err
+	}
+	r.Memory.recallDamage(c)
+	r.Memory.takeInventory(c, began)
+	return c, nil
 }
 
-func catalogOf(all []snapshot) (*catalog, error) {
-	c := &catalog{snapshots: all, settings: settings{Keep: folder.DefaultKeep}}
+func catalogOf(all []snapshot, unreadable ...string) (*catalog, error) {
+	c := &catalog{snapshots: all, unreadable: unreadable, settings: settings{Keep: folder.DefaultKeep}}
 	for _, s := range all {
 		if text := s.tag(noteTag); text != "" {
 			n, err := decodeNote(s, text)
@@ -136,9 +148,33 @@ func catalogOf(all []snapshot) (*catalog, error) {
 	for _, n := range c.notes {
 		c.apply(n)
 	}
-	slices.SortStableFunc(c.states, func(a, b state) int { return cmp.Or(cmp.Compare(a.Number, b.Number), a.Time.Compare(b.Time)) })
+	c.recoverSettings()
+	slices.SortStableFunc(c.states, func(a, b state) int { return compareStates(&a.State, &b.State) })
 	return c, nil
 }
+
+func compareStates(a, b *folder.State) int {
+	return cmp.Or(cmp.Compare(a.Number, b.Number), a.Time.Compare(b.Time))
+}
+
+// recoverSettings takes the settings from the copy that a state has, if their own note is lost. The states of 0.6 have no copy.
+// The rule is then the widest one, because the default rule could remove states that the lost rule has kept.
+func (c *catalog) recoverSettings() {
+	for _, s := range c.states {
+		spare, err := decodeNote(s.note, s.note.tag(settingsTag))
+		if err == nil && spare.Settings != nil && spare.Turn > c.settingsTurn {
+			c.settings, c.settingsTurn = *spare.Settings, spare.Turn
+		}
+	}
+	if c.hasLostSettings() {
+		c.Keep = folder.Keep{Last: folder.MaxKept}
+	}
+}
+
+func (c *catalog) hasLostSettings() bool { return c.settingsTurn == 0 && len(c.states) > 0 }
+
+// isNew reports whether the repository has nothing of urbd's.
+func (c *catalog) isNew() bool { return c.ID == "" && len(c.states) == 0 }
 
 func decodeNote(s snapshot, text string) (n note, _ error) {
 	name := fmt.Sprintf("the tag of the snapshot %.8s", s.ID)
@@ -165,29 +201,68 @@ func (c *catalog) apply(n note) {
 	if n.Settings != nil {
 		c.settings, c.settingsTurn = *n.Settings, n.Turn
 	}
-	if c.damage = cmp.Or(n.Damage, c.damage); n.IsMended {
-		c.damage = ""
-		for i := range c.states {
-			if !c.states[i].isRewritten {
-				c.states[i].Damage = ""
-			}
-		}
+	if n.Damage != "" || n.IsMended {
+		c.applyVerdict(n)
 	}
-	if data := c.dataOf(n.Data); n.State != nil && data != nil && c.state(n.Data) == nil {
-		s := state{State: *n.State, key: n.Data, data: *data, note: n.of}
-		if i := slices.IndexFunc(c.snapshots, func(d snapshot) bool { return d.Tree == n.Tree && d.tag(dataTag) == n.Data }); i >= 0 {
-			s.data = c.snapshots[i]
-		} else {
-			s.isRewritten, s.Whole, s.Damage = true, time.Time{}, "restic has rewritten its data, as it does when a part is lost"
-		}
-		c.states = append(c.states, s)
+	if n.State != nil && c.state(n.Data) == nil {
+		c.addState(n)
 	}
 	if s := c.state(n.Data); s != nil {
-		s.Holds = slices.DeleteFunc(slices.Clone(s.Holds), func(h string) bool { return h == n.Hold || slices.Contains(n.Release, h) })
-		if s.Damage = cmp.Or(n.Damage, s.Damage); n.Hold != "" {
-			s.Holds = append(s.Holds, n.Hold)
+		s.Holds = n.applyTo(s.Holds)
+	}
+}
+
+// applyTo returns the holds of the note's state after the note.
+func (n *note) applyTo(holds []string) []string {
+	holds = slices.DeleteFunc(slices.Clone(holds), func(h string) bool { return h == n.Hold || slices.Contains(n.Release, h) })
+	if n.Hold != "" {
+		holds = append(holds, n.Hold)
+	}
+	return holds
+}
+
+// applyVerdict applies a note of damage, or of the end of all damage.
+func (c *catalog) applyVerdict(n note) {
+	c.damage = n.Damage
+	if n.IsMended {
+		c.repairTurn = n.Turn
+	}
+	lost := n.of.tag(lostTag)
+	for i := range c.states {
+		s := &c.states[i]
+		switch {
+		case s.isLost:
+		case n.IsMended:
+			s.Damage = ""
+		case lost == "":
+			s.isVerified = false
+			if s.key == n.Data {
+				s.Damage = n.Damage
+			}
+		case slices.Contains(strings.Split(lost, "."), s.key):
+			s.isVerified, s.Damage = false, "some of its data cannot be read"
+		default:
+			s.isVerified, s.Damage = true, ""
 		}
 	}
+}
+
+// addState passes over a note without data, as an interrupted forget leaves one, unless the data may be in an unreadable snapshot.
+func (c *catalog) addState(n note) {
+	s := state{State: *n.State, key: n.Data, note: n.of}
+	original := slices.IndexFunc(c.snapshots, func(d snapshot) bool { return d.Tree == n.Tree && d.tag(dataTag) == n.Data })
+	switch data := c.dataOf(n.Data); {
+	case original >= 0:
+		s.data = c.snapshots[original]
+	case data != nil:
+		s.data = *data
+		s.isLost, s.Whole, s.Damage = true, time.Time{}, "restic has rewritten its data, as it does when a part is lost"
+	case len(c.unreadable) > 0:
+		s.isLost, s.Whole, s.Damage = true, time.Time{}, "restic cannot read the snapshot file of its data"
+	default:
+		return
+	}
+	c.states = append(c.states, s)
 }
 
 // dataOf returns the snapshot that has the data with a key, or nil.
@@ -240,35 +315,95 @@ func (c *catalog) choose(word string) (*state, error) {
 func (c *catalog) listing() folder.Listing {
 	l := folder.Listing{ID: c.ID, Keep: c.Keep, ReadsBack: true, ReadBack: c.Checked, TakesSeveral: true, IsInDoubt: c.damage != ""}
 	for _, s := range c.states {
-		if c.damage != "" {
+		if c.damage != "" && !s.isVerified {
 			s.Whole = time.Time{}
 		}
 		l.States = append(l.States, s.State)
 	}
+	l.Warnings = c.warnings()
 	return l
 }
 
 // addNote stores a note, and applies it to c. file writes the content of its file, and may be nil.
 func (r *Repository) addNote(ctx context.Context, c *catalog, n note, file func(io.Writer) error, tags ...string) error {
-	if n.Turn = 1; len(c.notes) > 0 {
-		n.Turn += c.notes[len(c.notes)-1].Turn
+	n.Turn = c.settingsTurn + 1
+	if len(c.notes) > 0 {
+		n.Turn = max(n.Turn, c.notes[len(c.notes)-1].Turn+1)
 	}
 	text, err := noteKind.Encode(n)
 	if err != nil {
 		return err
 	}
 	if file == nil {
-		file = func(w io.Writer) error {
-			_, err := w.Write(text)
-			return err
-		}
+		file = contentOf(text)
 	}
 	if err := r.addFile(ctx, file, append(tags, noteTag+base64.RawURLEncoding.EncodeToString(text))...); err != nil {
 		return err
 	}
+	n.of.Tags = append(tags, ownTag)
 	c.notes = append(c.notes, n)
 	c.apply(n)
 	return nil
+}
+
+func contentOf(text []byte) func(io.Writer) error {
+	return func(w io.Writer) error {
+		_, err := w.Write(text)
+		return err
+	}
+}
+
+// copyNote stores a note once more, with the same turn. To apply a note twice changes nothing.
+func (r *Repository) copyNote(ctx context.Context, c *catalog, n note) error {
+	file := contentOf([]byte("A copy of " + n.of.ID + "\n")) // It shares no blob with the original, and nothing reads it.
+	if n.State != nil {
+		table, err := r.readFile(ctx, c.state(n.Data), n.of, noteFile, nil)
+		if err != nil {
+			return err
+		}
+		file = contentOf(table)
+	}
+	return r.addFile(ctx, file, slices.DeleteFunc(slices.Clone(n.of.Tags), func(tag string) bool { return tag == ownTag })...)
+}
+
+// protectNotes copies each note of 0.6 that is still needed to a host name of its own. See backupArgs. The data cannot be copied
+// in that way, so a user's policy still thins them out, but those that it keeps have their notes.
+func (r *Repository) protectNotes(ctx context.Context, c *catalog) error {
+	unneeded, isProtected := c.unneeded(), map[string]bool{}
+	for _, n := range c.notes {
+		if n.of.hasOwnHost() {
+			isProtected[n.of.tag(noteTag)] = true
+		}
+	}
+	for _, n := range slices.Backward(c.notes) {
+		if n.of.ID == "" || isProtected[n.of.tag(noteTag)] || slices.Contains(unneeded, n.of.ID) || n.State != nil && c.state(n.Data) == nil {
+			continue
+		}
+		if err := r.copyNote(ctx, c, n); err != nil {
+			return fmt.Errorf("the notes of release 0.6 could not be protected from 'restic forget': %w", err)
+		}
+		if r.Alive != nil {
+			r.Alive()
+		}
+	}
+	return nil
+}
+
+// warnings returns what a user should know beside the states.
+func (c *catalog) warnings() (texts []string) {
+	if len(c.vanished) > 0 {
+		texts = append(texts, fmt.Sprintf("These states have vanished, and urbd has not removed them: %s. '%s' accepts the loss", strings.Join(c.vanished, ", "), RepairCommand))
+	}
+	if err := c.unreadableError(); err != nil {
+		texts = append(texts, err.Error())
+	}
+	return texts
+}
+
+// copyOfSettings returns the tag that recoverSettings reads.
+func (c *catalog) copyOfSettings() (string, error) {
+	text, err := noteKind.Encode(note{Turn: c.settingsTurn, Settings: &c.settings})
+	return settingsTag + base64.RawURLEncoding.EncodeToString(text), err
 }
 
 // addFile stores a snapshot with one small file, whose content file writes.
@@ -286,8 +421,10 @@ func (r *Repository) addFile(ctx context.Context, file func(io.Writer) error, ta
 	return r.do(ctx, &run{args: append(backupArgs(tags...), "--force", "--stdin", "--stdin-filename", noteFile), in: content, lockPatience: backupPatience})
 }
 
+// backupArgs gives each snapshot a host name of its own. "restic forget" applies a policy to each group of host and paths, and
+// so keeps them all. In one group it would keep the last note of a day, which is seldom that of the last data.
 func backupArgs(tags ...string) []string {
-	args := []string{"backup", "--quiet", "--host", ownTag, "--tag", ownTag}
+	args := []string{"backup", "--quiet", "--host", hostPrefix + rand.Text()[:12], "--tag", ownTag}
 	for _, tag := range tags {
 		args = append(args, "--tag", tag)
 	}

@@ -38,11 +38,10 @@ func (w *Writer) checkUnpruned(ctx context.Context) error {
 		return nil
 	}
 	// The pruning may still be running. A lock whose restic has died ends within its lifetime.
-	patiently := func(args ...string) error {
-		return r.do(ctx, &run{args: args, lockPatience: lockLifetime + time.Minute})
-	}
+	const patience = lockLifetime + time.Minute
+	patiently := func(args ...string) error { return r.do(ctx, &run{args: args, lockPatience: patience}) }
 	checked := momentOf(c)
-	err := patiently("check", "--quiet", "--with-cache")
+	err := r.runCheck(ctx, patience)
 	if err == nil {
 		w.since = checked
 		w.catalog, err = r.readCatalog(ctx) // The check may have taken long.

@@ -32,6 +32,7 @@ type Repository struct {
 	Location string // As restic's --repo takes it.
 	Password string
 	Env      []string // These are the keys of the store, as NAME=VALUE.
+	Memory   Memory
 
 	Alive  func()    // If it is not nil, it is called each second in which restic has read or written.
 	Stderr io.Writer // If it is not nil, it hears of each wait for a lock.
@@ -60,8 +61,7 @@ var (
 	saysLocked   = pattern.Lazy(`repository is already locked`)
 	saysHolder   = pattern.Lazy(`locked (?:exclusively )?by PID (\d+) on ([\w.-]+) .*\slock was created at ([\d-]+ [\d:]+)`)
 	saysMissing  = pattern.Lazy(`unable to open config file:.*(no such file|(file|key|bucket|name|config/>) does not exist|object doesn't exist|(Blob|Container)NotFound|\(404\))`)
-	saysFaulty   = pattern.Lazy(`repository contains errors`)
-	saysSkipped  = pattern.Lazy(`Ignoring "?[0-9a-f]{8}|(could not|failed to) load snapshot`)
+	saysFaulty   = pattern.Lazy(`repository contains errors|LoadIndex returned errors`)
 )
 
 // The patience of a run is for how long restic may neither read nor write. It tries a store that is away again and again, and
@@ -92,14 +92,21 @@ type run struct {
 type lastLines struct {
 	mu   sync.Mutex
 	text []byte
+
+	heard func(text []byte) // If it is not nil, it gets the text whenever that has grown.
 }
 
+// keptBytes is how much of its text a lastLines keeps.
+const keptBytes = 8 << 10
+
 func (l *lastLines) Write(p []byte) (int, error) {
-	const kept = 8 << 10
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.text = append(l.text, p...)
-	l.text = l.text[max(0, len(l.text)-kept):]
+	l.text = l.text[max(0, len(l.text)-keptBytes):]
+	if l.heard != nil {
+		l.heard(l.text)
+	}
 	return len(p), nil
 }
 
@@ -199,10 +206,12 @@ func (r *Repository) doOnce(ctx context.Context, c *run) error {
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	restic := exec.CommandContext(ctx, path, c.args...)
+	// A cache would hide damage in the store, and damage in a cache would be taken for the store's.
+	args := append(slices.Clone(c.args), "--no-cache")
+	restic := exec.CommandContext(ctx, path, args...)
 	if c.dir != nil {
 		// A folder that this process serves must not be entered between fork and exec, because Go may stand still meanwhile.
-		restic = exec.CommandContext(ctx, "/bin/sh", slices.Concat([]string{"-c", `cd /proc/self/fd/3 && exec "$0" "$@"`, path}, c.args)...)
+		restic = exec.CommandContext(ctx, "/bin/sh", slices.Concat([]string{"-c", `cd /proc/self/fd/3 && exec "$0" "$@"`, path}, args)...)
 		restic.ExtraFiles = []*os.File{c.dir}
 	}
 	if c.in != nil {

@@ -55,10 +55,11 @@ func (r *Repository) NewReader(ctx context.Context, word string) (*Reader, error
 	if err != nil {
 		return nil, err
 	}
-	if s.isRewritten {
-		return nil, fmt.Errorf("%w: %s: %s", folder.ErrDamaged, s.Name(), s.Damage)
-	}
-	return &Reader{repository: r, state: s, table: t, isWhole: map[pieceID]bool{}}, nil
+	return r.readerOf(s, t), nil
+}
+
+func (r *Repository) readerOf(s *state, t *table) *Reader {
+	return &Reader{repository: r, state: s, table: t, isWhole: map[pieceID]bool{}}
 }
 
 func (r *Repository) openState(ctx context.Context, word string) (*state, *table, error) {
@@ -66,9 +67,15 @@ func (r *Repository) openState(ctx context.Context, word string) (*state, *table
 	if err != nil {
 		return nil, nil, err
 	}
+	for _, warning := range c.warnings() { // The newest state that is left may not be the one that the user expects.
+		r.say("Warning: %s.", warning)
+	}
 	s, err := c.choose(word)
 	if err != nil {
 		return nil, nil, err
+	}
+	if s.isLost {
+		return nil, nil, fmt.Errorf("%w: %s: %s", folder.ErrDamaged, s.Name(), s.Damage)
 	}
 	t, err := r.readTable(ctx, s)
 	return s, t, err

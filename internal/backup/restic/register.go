@@ -65,9 +65,17 @@ func (r *Repository) Empty(ctx context.Context, isNeeded func(folder.State) bool
 	} else if err != nil || slices.ContainsFunc(c.listing().States, isNeeded) {
 		return false, err
 	}
-	if err = r.forgetAll(ctx, c.idsOf(func(s snapshot) bool { return slices.Contains(s.Tags, ownTag) })); err == nil {
-		_, err = r.output(ctx, "prune", "--quiet")
+	if err := c.unreadableError(); err != nil {
+		return false, err
 	}
+	if err := r.forgetAll(ctx, c.idsOf(func(s snapshot) bool { return slices.Contains(s.Tags, ownTag) })); err != nil {
+		return false, err
+	}
+	// The snapshots of other programs must not be pruned with an index that is wrong.
+	if err := r.repairIndex(ctx, c); err != nil {
+		return false, err
+	}
+	_, err = r.output(ctx, "prune", "--quiet")
 	return err == nil, err
 }
 

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/urbd/urbd/internal/backup/folder"
@@ -20,6 +19,8 @@ const (
 	Parts = 30
 	// orphanAge is by how much data without a note have to be older than the newest state. Younger ones may be on their way.
 	orphanAge = 24 * time.Hour
+	// keptReleases is how many notes of a release outlast their states. They tell a deleted snapshot from one that has vanished.
+	keptReleases = 32
 )
 
 // RepairCommand is what errors advise for a repository in doubt. A program with another command for that replaces the words.
@@ -28,13 +29,16 @@ const RepairCommand = "urbdadm backup RESOURCE --repair"
 // Do is folder.Do.
 func (r *Repository) Do(ctx context.Context, o folder.Order) (out folder.Outcome, _ error) {
 	c, err := r.readCatalog(ctx)
-	if isNew := errors.Is(err, errMissing) || err == nil && c.ID == "" && len(c.states) == 0; isNew && o.Task == folder.Create {
-		c, err = r.create(ctx, c)
+	if isNew := errors.Is(err, errMissing) || err == nil && c.isNew(); isNew && o.Task == folder.Create {
+		c, err = r.create(ctx, c, "")
 	} else if isNew {
 		err = errMissing
 	}
 	if err != nil {
 		return out, err
+	}
+	if o.Task == folder.Hold || o.Task == folder.Release || o.Task == folder.Tend {
+		_ = r.protectNotes(ctx, c) // A full store has to be pruned all the same, and each backup warns of the failure.
 	}
 	var s *state
 	if o.Task == folder.Hold || o.Task == folder.Release || o.Task == folder.Suspect {
@@ -55,15 +59,15 @@ func (r *Repository) Do(ctx context.Context, o folder.Order) (out folder.Outcome
 			err = r.addNote(ctx, c, note{Data: s.key, Release: ending}, nil)
 		}
 	case folder.Suspect:
-		if !s.isRewritten {
-			err = r.addNote(ctx, c, note{Data: s.key, Damage: "a check has failed"}, nil)
+		if !s.isLost {
+			err = r.recordDamage(ctx, c, note{Data: s.key, Damage: "a check has failed"})
 		}
 	case folder.Tend:
 		if err = r.setRule(ctx, c, o.Care.Keep); err == nil {
 			err = r.tend(ctx, c, o.Care.Frees)
 		}
 	case folder.Repair:
-		err = r.mend(ctx, c)
+		err = r.repair(ctx, c)
 	}
 	out.Listing = c.listing()
 	out.IsBusy = isBusy
@@ -88,25 +92,38 @@ func (r *Repository) hold(ctx context.Context, c *catalog, s *state, holder stri
 		return err
 	}
 	again, err := r.readCatalog(ctx)
-	if err == nil {
-		_, err = again.choose(s.Name())
+	if err != nil {
+		return err
 	}
-	return err
+	if _, err := again.choose(s.Name()); err != nil {
+		return err
+	}
+	if held := again.state(s.key); held == nil || !slices.Contains(held.Holds, holder) {
+		return errors.New("the repository does not list the note that restic has just stored. Check the store")
+	}
+	return nil
 }
 
 // tend forgets what nobody needs. Once in each tendPeriod it reads a part back and frees room, and with frees it only frees room.
-// Nothing is removed from a repository that is in doubt.
-func (r *Repository) tend(ctx context.Context, c *catalog, frees bool) error {
+// Nothing is removed from a repository that is in doubt, and nothing is pruned without a check just before, because restic's
+// pruning can lose data if the index names packs that are gone.
+func (r *Repository) tend(ctx context.Context, c *catalog, frees bool) (err error) {
 	if c.damage != "" {
 		return fmt.Errorf("nothing is removed while the repository is in doubt: %s. Run '%s'", c.damage, RepairCommand)
 	}
-	isDue := !frees && time.Since(c.Tended).Abs() >= tendPeriod
-	if isDue {
-		if err := r.readBack(ctx, c); err != nil {
-			return err
-		}
+	isDue := c.isReadBackDue()
+	if frees {
+		err = r.check(ctx, c)
+	} else if isDue {
+		err = r.readBack(ctx, c)
 	}
-	if err := r.forget(ctx, c); err != nil || !isDue && !frees {
+	if err == nil {
+		err = r.forget(ctx, c)
+	}
+	if err != nil || !isDue && !frees {
+		return err
+	}
+	if err := c.unreadableError(); err != nil {
 		return err
 	}
 	// Other senders learn from new settings that a pruning may have run beside them. readBack has stored such. A store that is
@@ -117,7 +134,7 @@ func (r *Repository) tend(ctx context.Context, c *catalog, frees bool) error {
 		}
 	}
 	// A repacking needs room, and restic removes no pack before it has ended. A full store can still lose the packs that nothing uses.
-	_, err := r.output(ctx, "prune", "--quiet")
+	_, err = r.output(ctx, "prune", "--quiet")
 	if err != nil && !errors.Is(err, errLocked) {
 		_, err = r.output(ctx, "prune", "--quiet", "--max-repack-size", "0")
 	}
@@ -126,60 +143,10 @@ func (r *Repository) tend(ctx context.Context, c *catalog, frees bool) error {
 			return damage
 		}
 	}
+	if err == nil && frees && isDue { // No backup may follow that would do it. There is room for its note now.
+		return r.readBack(ctx, c)
+	}
 	return err
-}
-
-// readBack has restic check its index and trees, and the next part of its data.
-func (r *Repository) readBack(ctx context.Context, c *catalog) error {
-	next := c.settings
-	next.Tended, next.Part = time.Now().UTC(), next.Part+1
-	part := (next.Part-1)%Parts + 1
-	if part == Parts {
-		next.Checked = next.Tended
-	}
-	if err := r.check(ctx, c, fmt.Sprintf("--read-data-subset=%d/%d", part, Parts)); err != nil {
-		return err
-	}
-	return r.addNote(ctx, c, note{Settings: &next}, nil)
-}
-
-// check notes damage only if restic finds errors twice, because it also counts a download that has failed as one.
-func (r *Repository) check(ctx context.Context, c *catalog, extent ...string) (err error) {
-	for range 2 {
-		if _, err = r.output(ctx, append([]string{"check", "--quiet", "--with-cache"}, extent...)...); !errors.Is(err, errFaulty) {
-			return err
-		}
-	}
-	damage := note{Damage: err.Error()}
-	if newest := c.newest(); newest != nil {
-		damage.Data = newest.key
-	}
-	if failed := r.addNote(ctx, c, damage, nil); failed != nil {
-		return fmt.Errorf("%w, which could not be noted: %w", err, failed)
-	}
-	return fmt.Errorf("%w: %w. Mend it as restic's manual says under Troubleshooting, and run '%s'", folder.ErrDamaged, err, RepairCommand)
-}
-
-// mend ends the doubt if the whole repository can be read.
-func (r *Repository) mend(ctx context.Context, c *catalog) error {
-	if err := r.check(ctx, c, "--read-data"); err != nil {
-		return err
-	}
-	// "restic repair snapshots" cuts the lost blobs out of a file, and keeps the tags. A check then finds nothing wrong with a table.
-	for _, s := range c.states {
-		if s.isRewritten {
-			continue
-		}
-		if _, err := r.readTable(ctx, &s); errors.Is(err, folder.ErrDamaged) {
-			return fmt.Errorf("%w. Give this one up with 'restic forget %.8s %.8s', and repeat the command", err, s.note.ID, s.data.ID)
-		} else if err != nil {
-			return err
-		}
-	}
-	if c.damage == "" {
-		return nil
-	}
-	return r.addNote(ctx, c, note{IsMended: true}, nil)
 }
 
 func (r *Repository) forget(ctx context.Context, c *catalog) error {
@@ -191,14 +158,15 @@ func (r *Repository) forget(ctx context.Context, c *catalog) error {
 	if err != nil {
 		return err
 	}
-	ids, err := r.output(ctx, "list", "snapshots", "--no-lock", "--quiet")
+	if err := fresh.unreadableError(); err != nil {
+		return err
+	}
+	ids, err := r.snapshotIDs(ctx)
 	if err != nil {
 		return err
 	}
-	for id := range strings.FieldsSeq(string(ids)) {
-		if !slices.ContainsFunc(fresh.snapshots, func(s snapshot) bool { return s.ID == id }) {
-			return fmt.Errorf("the snapshot %.8s has just come, or cannot be read", id)
-		}
+	if unseen := without(ids, fresh.snapshots); len(unseen) > 0 {
+		return fmt.Errorf("the snapshot %.8s has just come, or cannot be read", unseen[0])
 	}
 	unneeded := fresh.unneeded()
 	if fresh.damage != "" || len(unneeded) == 0 {
@@ -208,15 +176,6 @@ func (r *Repository) forget(ctx context.Context, c *catalog) error {
 		return err
 	}
 	c.states = slices.DeleteFunc(fresh.states, func(s state) bool { return slices.Contains(unneeded, s.data.ID) })
-	return nil
-}
-
-func (r *Repository) forgetAll(ctx context.Context, ids []string) error {
-	for some := range slices.Chunk(ids, 1000) {
-		if _, err := r.output(ctx, append([]string{"forget", "--quiet"}, some...)...); err != nil {
-			return err
-		}
-	}
 	return nil
 }
 
@@ -239,13 +198,22 @@ func (c *catalog) unneeded() (ids []string) {
 			ids = append(ids, s.ID)
 		}
 	}
-	hasSettings := false
+	hasSettings, hasRepair, releases := false, false, 0
 	for i, n := range slices.Backward(c.notes) {
 		isNeeded := isKept[n.Data] && n.Damage == "" || n.Settings != nil && !hasSettings
 		if n.IsMended { // It goes only after the damage that it ends.
 			isNeeded = slices.ContainsFunc(c.notes[:i], func(earlier note) bool { return earlier.Damage != "" })
 		}
-		if hasSettings = hasSettings || n.Settings != nil; !isNeeded && n.of.ID != "" {
+		// The memory of a node that looks later needs these, which 0.6 has not written for that purpose.
+		switch {
+		case !n.of.hasOwnHost():
+		case n.IsMended && !hasRepair:
+			isNeeded, hasRepair = true, true
+		case len(n.Release) > 0 && releases < keptReleases:
+			isNeeded, releases = true, releases+1
+		}
+		hasSettings = hasSettings || n.Settings != nil
+		if !isNeeded && n.of.ID != "" {
 			ids = append(ids, n.of.ID)
 		}
 	}

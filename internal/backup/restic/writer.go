@@ -42,30 +42,45 @@ type Writer struct {
 // OpenWriter is folder.OpenWriter. It makes the repository if known is empty.
 func (r *Repository) OpenWriter(ctx context.Context, known string) (*Writer, error) {
 	c, err := r.readCatalog(ctx)
-	if isNew := errors.Is(err, errMissing) || err == nil && c.ID == ""; isNew && known != "" {
+	switch {
+	case err == nil && c.ID == "" && !c.isNew(): // The settings are lost, and not the repository.
+		r.say("The repository has lost its settings. Its rule is now %v, until you give another one.", c.Keep)
+		c, err = r.create(ctx, c, known)
+	case err == nil && c.ID != "", err != nil && !errors.Is(err, errMissing):
+	case known != "" && (c == nil || len(c.snapshots)+len(c.unreadable) == 0):
 		return nil, folder.ErrVanished
-	} else if isNew {
-		c, err = r.create(ctx, c)
+	case known != "":
+		return nil, emptied{}
+	default:
+		c, err = r.create(ctx, c, "")
 	}
 	return &Writer{repository: r, catalog: c}, err
 }
 
-// create makes the repository if c is nil, and gives it its settings.
-func (r *Repository) create(ctx context.Context, c *catalog) (*catalog, error) {
+// emptied is folder.ErrVanished for a repository that is there, and has lost all notes.
+type emptied struct{}
+
+func (emptied) Error() string {
+	return "the repository has snapshots, but none of the earlier states. 'restic forget' may have removed them. Add --anew to go on without them"
+}
+func (emptied) Unwrap() error { return folder.ErrVanished }
+
+// create makes the repository if c is nil, and gives it its settings. If id is empty, it gets a new one.
+func (r *Repository) create(ctx context.Context, c *catalog, id string) (*catalog, error) {
 	if c == nil {
 		if _, err := r.output(ctx, "init"); err != nil {
 			return nil, err
 		}
-		c = &catalog{}
+		c = &catalog{settings: settings{Keep: folder.DefaultKeep}}
 	}
-	return c, r.addNote(ctx, c, note{Settings: &settings{ID: rand.Text(), Keep: folder.DefaultKeep, Tended: time.Now().UTC()}}, nil)
+	return c, r.addNote(ctx, c, note{Settings: &settings{ID: cmp.Or(id, rand.Text()), Keep: c.Keep, Tended: time.Now().UTC()}}, nil)
 }
 
 // Status describes the repository as it was found.
 func (w *Writer) Status() folder.Status {
 	s := folder.Status{ID: w.catalog.ID}
 	if newest := w.catalog.newest(); newest != nil {
-		if s.Newest = new(newest.State); newest.isRewritten {
+		if s.Newest = new(newest.State); newest.isLost {
 			s.Newest.Mark = ""
 		}
 	}
@@ -79,7 +94,7 @@ func (w *Writer) Verify(context.Context, folder.Progress) error { return nil }
 func (w *Writer) Begin(ctx context.Context, q folder.Request, _ folder.Progress) (err error) {
 	c := w.catalog
 	if w.request = q; c.damage != "" && !q.Force {
-		return fmt.Errorf("%w: %s. A new state would share the damaged data. Mend the repository, and run '%s'", folder.ErrDamaged, c.damage, RepairCommand)
+		return fmt.Errorf("%w: %s. A new state would share the damaged data. Run '%s'", folder.ErrDamaged, c.damage, RepairCommand)
 	}
 	// The catalog is from before the view. So a state that others overtake does not pass for newer than theirs.
 	if w.number = 1; c.newest() != nil {
@@ -92,11 +107,11 @@ func (w *Writer) Begin(ctx context.Context, q folder.Request, _ folder.Progress)
 		return err
 	}
 	w.since = momentOf(c)
-	if newest := c.newest(); newest != nil && !q.Force && !newest.isRewritten {
+	if newest := c.newest(); newest != nil && !q.Force && !newest.isLost {
 		w.before, err = w.repository.readTable(ctx, newest)
 		w.table, w.data = w.before, newest.data
 		if errors.Is(err, folder.ErrDamaged) {
-			err = errors.Join(err, w.repository.addNote(ctx, c, note{Data: newest.key, Damage: "its table cannot be read"}, nil))
+			err = errors.Join(fmt.Errorf("%w. Run '%s'", err, RepairCommand), w.repository.recordDamage(ctx, c, note{Data: newest.key, Damage: "its table cannot be read"}))
 		}
 	}
 	return err
@@ -165,10 +180,15 @@ func (w *Writer) store(ctx context.Context, from view.Source, progress folder.Pr
 	}
 	w.keys = append(w.keys, key)
 	progress(0, p.total)
+	storing := &run{args: slices.Concat(backupArgs(dataTag+key), parent, []string{"--ignore-inode", "."}), lockPatience: backupPatience}
 	err := (&tree{table: next, load: p.load}).serve(func(root *os.File) error {
-		return w.repository.do(ctx, &run{args: slices.Concat(backupArgs(dataTag+key), parent, []string{"--ignore-inode", "."}), dir: root,
-			lockPatience: backupPatience})
+		storing.dir = root
+		return w.repository.do(ctx, storing)
 	})
+	// restic may go on after a tree that it could not load, and then relies on that tree because the index has it.
+	if saysDamage().MatchString(storing.said.all()) && ctx.Err() == nil && w.catalog.damage == "" && !w.since.isLongAgo() {
+		err = cmp.Or(w.repository.check(ctx, w.catalog), err)
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if err == nil && p.unread > 0 {
@@ -331,7 +351,11 @@ func (w *Writer) Commit(ctx context.Context) (folder.State, error) {
 		}
 	}
 	label := stateTag + strings.TrimSuffix(s.Name()+":"+w.key+":"+q.Snapshot, ":")
-	if err := w.repository.addNote(ctx, w.catalog, note{Data: w.key, Tree: w.data.Tree, State: &s}, w.table.write, label); err != nil {
+	spare, err := w.catalog.copyOfSettings()
+	if err != nil {
+		return s, err
+	}
+	if err := w.repository.addNote(ctx, w.catalog, note{Data: w.key, Tree: w.data.Tree, State: &s}, w.table.write, label, spare); err != nil {
 		return s, err
 	}
 	// Until the note, another sender may have taken the data for the remains of a backup that has failed long ago.
@@ -349,18 +373,27 @@ func (w *Writer) Commit(ctx context.Context) (folder.State, error) {
 	return s, nil
 }
 
-// Prune tends the repository. That may fail, as in a store that only appends, and the backup is good all the same.
+// Prune tends the repository. That may fail, as in a store that only appends, and the backup is good all the same. A state that
+// somebody waits for removes nothing. It does the daily read-back, because the repository may never get any other kind of state.
 func (w *Writer) Prune(ctx context.Context, _ folder.Progress) (p folder.Pruned, _ error) {
-	if !w.request.IsUrgent {
-		if err := w.repository.tend(ctx, w.catalog, false); ctx.Err() != nil {
-			return p, context.Cause(ctx)
-		} else if errors.Is(err, folder.ErrDamaged) {
-			p.Damage = w.catalog.damage
-		} else if err != nil {
-			p.Warning = fmt.Sprintf("Earlier states were not removed or not read back: %v", err)
-		}
+	r, c := w.repository, w.catalog
+	err := r.protectNotes(ctx, c)
+	switch {
+	case !w.request.IsUrgent:
+		err = errors.Join(r.tend(ctx, c, false), err)
+	case c.isReadBackDue() && c.damage == "":
+		err = errors.Join(r.readBack(ctx, c), err)
 	}
-	p.Kept = len(w.catalog.states)
+	warnings := c.warnings()
+	switch {
+	case ctx.Err() != nil:
+		return p, context.Cause(ctx)
+	case errors.Is(err, folder.ErrDamaged) && c.damage != "":
+		p.Damage = c.damage
+	case err != nil && !slices.Contains(warnings, err.Error()):
+		warnings = append(warnings, fmt.Sprintf("Earlier states were not removed or not read back: %v", err))
+	}
+	p.Kept, p.Warning = len(c.states), strings.Join(warnings, ". ")
 	return p, nil
 }
 

@@ -32,6 +32,9 @@ func (j *Job) Snapshot(name string) error {
 	}
 	fmt.Fprintf(j.Out, "%s: the snapshot %s is the state %s in %s.\n%s has read %s, and stored %s.\n",
 		j.Resource, name, r.Stored.Name, j.home.Place, sender.Host, prose.Bytes(uint64(r.Stored.Read)), prose.Bytes(uint64(max(r.Stored.Changed, 0))))
+	if r.Stored.Warning != "" {
+		j.warn("%s.", r.Stored.Warning)
+	}
 	j.home.ID = r.Stored.FolderID
 	j.spreadHome()
 	return nil

@@ -64,7 +64,7 @@ var backupVerb = verb.Verb{Name: "backup", Run: run(command.backup), Usage: "RES
 			{Name: "pin", Arg: getopt.Required, Help: "Keep the STATE with this name or number whatever the rule says."},
 			{Name: "unpin", Arg: getopt.Required, Help: "Leave this STATE to the rule again, also if a restore holds it."},
 			{Name: "prune", Arg: getopt.None, Help: "Remove the states that the rule does not keep, also on a full disk. It takes --keep-*."},
-			{Name: "repair", Arg: getopt.None, Help: "Make the damaged catalog of a folder again from its states, or read all of a repository that is in doubt. It needs the resource."},
+			{Name: "repair", Arg: getopt.None, Help: "Make the damaged catalog of a folder again from its states, or rebuild the index of a repository and read all of it. It needs the resource."},
 		}))}
 
 var scratchOptions = []verb.Option{

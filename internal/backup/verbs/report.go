@@ -93,6 +93,9 @@ func printStates(out io.Writer, place backup.Place, l folder.Listing) error {
 	if !l.ReadBack.IsZero() {
 		fmt.Fprintf(table, "The last pass over all stored blocks ended at %s.\n", l.ReadBack.UTC().Format(time.RFC3339))
 	}
+	for _, warning := range l.Warnings {
+		fmt.Fprintf(table, "Warning: %s.\n", warning)
+	}
 	return table.Flush()
 }
 
@@ -207,7 +210,7 @@ func adviseOnDamage(place backup.Place, err error) error {
 		return err
 	}
 	if place.Restic != "" {
-		return refusal.Because("%w", err).Then("Try another state with --state. Mend the repository as restic's manual says under Troubleshooting, and run 'urbdadm backup RESOURCE --repair'.")
+		return refusal.Because("%w", err).Then("Try another state with --state, or run 'urbdadm backup RESOURCE --repair', which rebuilds a damaged index and names the states that are lost.")
 	}
 	return refusal.Because("%w", err).Then("The next backup stores a whole state again. Try another state with --state, or save what is left of this one with 'qemu-img convert'.")
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/backup"
 	"github.com/urbd/urbd/internal/backup/farcopy"
 	"github.com/urbd/urbd/internal/folders"
 	"github.com/urbd/urbd/internal/kept"
@@ -37,7 +38,8 @@ type filesOfResource struct {
 	damaged []error // The refusals.
 	rescued []rescued.Summary
 
-	snapshots []string // Those that were seen damaged.
+	snapshots    []string // Those that were seen damaged.
+	repositories map[string]farcopy.Findings
 }
 
 // checks reads the file of each row that the daemon or a unit would read later. Votes are read with their sightings. The
@@ -48,6 +50,7 @@ var checks = map[*kept.Row]func(kept.File) []error{
 	kept.Promoter:     func(f kept.File) []error { return servicefile.CheckRunFiles(f.Resource) },
 	kept.BackupStatus: func(f kept.File) []error { return farcopy.CheckStatus(f.Resource) },
 	kept.Place:        func(f kept.File) []error { return errorOf(farcopy.ReadHome(f.Resource)) },
+	kept.Inventory:    func(f kept.File) []error { return errorOf(farcopy.ReadFindings(f.Resource)) },
 	kept.Names:        func(f kept.File) []error { return []error{kept.CheckNames(f.Path)} },
 	kept.Handlers:     func(f kept.File) []error { return []error{lasthandlers.Check(folders.Run, f.Resource)} },
 	kept.Journal:      func(f kept.File) []error { return []error{journalFile.ReadPart(f.Path, &struct{}{})} },
@@ -73,6 +76,7 @@ func storedFiles(resources []control.Resource) map[string]filesOfResource {
 			if home, _ := farcopy.ReadHome(resources[i].Name); home != nil { // A damaged file is among the refusals.
 				of.snapshots = home.Damaged
 			}
+			of.repositories, _ = farcopy.ReadFindings(resources[i].Name) // So is this one.
 			found <- of
 		}
 	}()
@@ -85,6 +89,26 @@ func storedFiles(resources []control.Resource) map[string]filesOfResource {
 		}
 	}
 	return all
+}
+
+// refreshInventories looks for vanished backups. A node without a disk often has no way to the repository.
+func refreshInventories(resources []control.Resource) {
+	const timeout = 8 * time.Second // A file system may hang.
+	var names []string
+	for _, r := range resources {
+		if slices.ContainsFunc(r.Devices, func(d control.Device) bool { return !d.Info.IntentionalDiskless }) {
+			names = append(names, r.Name)
+		}
+	}
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		backup.RefreshInventories(names)
+	}()
+	select {
+	case <-done:
+	case <-time.After(timeout):
+	}
 }
 
 // refusals reads those of the files that a running resource would use.

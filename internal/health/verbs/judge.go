@@ -76,6 +76,7 @@ func (c command) judgeResources(names []string, salt string) health.NodeReport {
 		answer.Summary = "The daemon does not answer."
 		return answer
 	}
+	refreshInventories(resources)
 	compare, files := j.comparer(resources, confErr), storedFiles(resources)
 	for i := range resources {
 		r, t := &resources[i], j.conf.Local(resources[i].Name)
@@ -83,6 +84,7 @@ func (c command) judgeResources(names []string, salt string) health.NodeReport {
 			PeerDisk:            func(_, peer string, volume uint32) string { return peerDisk(t, peer, volume) },
 			IsPromiseConfigured: func(string) bool { return configuresPromise(t) }}
 		in.DamagedFiles, in.Rescued, in.DamagedSnapshots = files[r.Name].damaged, files[r.Name].rescued, files[r.Name].snapshots
+		in.Repositories = files[r.Name].repositories
 		if in.Service != nil {
 			in.Service.IsStarting = j.starting["urbd-promoter@"+r.Name+".service"]
 		}

@@ -1,0 +1,45 @@
+package farcopy
+
+import (
+	"os"
+	"time"
+
+	"github.com/urbd/urbd/internal/folders"
+	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/stored"
+)
+
+// This file has health's side of the inventory, in which package restic remembers the states of a resource's repositories.
+
+// InventoryKind is that of an InventoryFile.
+var InventoryKind = stored.Kind{Next: "Remove it. The next look at the repository writes it again"}
+
+// An InventoryFile has an inventory for each place. The type of that has Findings.
+type InventoryFile[Inventory any] struct {
+	Places map[string]Inventory `json:"places"`
+}
+
+// Findings say what was wrong with a repository when this node last looked.
+type Findings struct {
+	Vanished   []string `json:"vanished,omitempty"`   // These states are gone, and urbd has not removed them.
+	Unreadable string   `json:"unreadable,omitempty"` // It names the snapshot files that restic cannot load.
+	Doubt      string   `json:"doubt,omitempty"`      // The damage for which the repository takes no state.
+}
+
+// ReadFindings returns the findings for each place of a resource.
+func ReadFindings(resource string) (map[string]Findings, error) {
+	var file InventoryFile[Findings]
+	if err := InventoryKind.ReadPart(kept.Inventory.Path(folders.VarLib, resource), &file); err != nil {
+		return nil, err
+	}
+	return file.Places, nil
+}
+
+// LastInventory returns when this node has last looked at a repository of a resource, or the zero time.
+func LastInventory(resource string) time.Time {
+	info, err := os.Stat(kept.Inventory.Path(folders.VarLib, resource))
+	if err != nil {
+		return time.Time{}
+	}
+	return info.ModTime()
+}

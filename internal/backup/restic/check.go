@@ -1,0 +1,98 @@
+package restic
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/pattern"
+)
+
+// This file has restic check the repository, and records the damage that it finds.
+
+var (
+	// saysPackIsMissing settles a check. restic 0.14 would go on to ask for each tree in that pack for most of a minute.
+	saysPackIsMissing = pattern.Lazy(`(?m)^pack [0-9a-f]+: does not exist`)
+	// saysNothingOfData matches the lines of a check that has found nothing but unreadable snapshot files.
+	saysNothingOfData = pattern.Lazy(`<snapshot/|load snapshot|damaged snapshot|restic repair snapshots|^The repository is damaged|repository contains errors|^\s*$`)
+	// saysDamage matches a backup that could not load a file of the repository, whatever its exit code.
+	saysDamage = pattern.Lazy(`invalid data returned|ciphertext verification failed|could not be loaded|not found in (the )?(repository|index)|<(data|index)/\w+>.*(no such file|does not exist)`)
+)
+
+// runCheck returns errFaulty if the index, a tree or the data that were read have an error. An unreadable snapshot file is none,
+// because no state depends on that of another.
+func (r *Repository) runCheck(ctx context.Context, lockPatience time.Duration, extent ...string) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	checking := &run{args: append([]string{"check", "--quiet"}, extent...), lockPatience: lockPatience}
+	checking.said.heard = func(text []byte) {
+		if line := saysPackIsMissing().Find(text); line != nil {
+			cancel(fmt.Errorf("%w: %s", errFaulty, line))
+		}
+	}
+	err := r.do(ctx, checking)
+	if errors.Is(err, errFaulty) && isOnlyOfSnapshotFiles(checking.said.all()) {
+		return nil
+	}
+	return err
+}
+
+func isOnlyOfSnapshotFiles(words string) bool {
+	for line := range strings.Lines(words) {
+		if !saysNothingOfData().MatchString(line) {
+			return false
+		}
+	}
+	return len(words) < keptBytes && saysSkipped().MatchString(words)
+}
+
+// check records damage only if restic finds errors twice, because it also counts a download that has failed as one.
+func (r *Repository) check(ctx context.Context, c *catalog, extent ...string) (err error) {
+	for range 2 {
+		if err = r.runCheck(ctx, 0, extent...); !errors.Is(err, errFaulty) {
+			return err
+		}
+	}
+	damage := note{Damage: err.Error()}
+	if newest := c.newest(); newest != nil {
+		damage.Data = newest.key
+	}
+	return errors.Join(fmt.Errorf("%w: %w. Run '%s'", folder.ErrDamaged, err, RepairCommand), r.recordDamage(ctx, c, damage))
+}
+
+// recordDamage stores a note of damage, and applies it to c. restic needs the index, a lock and room for that. Without them this
+// node keeps the note.
+func (r *Repository) recordDamage(ctx context.Context, c *catalog, n note, tags ...string) error {
+	// The node is first, because the command may be interrupted while restic waits for the store.
+	notKept := r.Memory.keepDamage(c, n)
+	notStored := r.addNote(ctx, c, n, nil, tags...)
+	if notStored == nil {
+		r.Memory.dropDamage(c)
+	} else {
+		c.apply(n)
+	}
+	r.Memory.noteDoubt(c)
+	if notStored != nil && notKept != nil {
+		return fmt.Errorf("the damage could be recorded neither in the repository (%w) nor on this machine (%w)", notStored, notKept)
+	}
+	return nil
+}
+
+// readBack has restic check its index and trees, and the next part of its data.
+func (r *Repository) readBack(ctx context.Context, c *catalog) error {
+	next := c.settings
+	next.Tended, next.Part = time.Now().UTC(), next.Part+1
+	part := (next.Part-1)%Parts + 1
+	if part == Parts {
+		next.Checked = next.Tended
+	}
+	if err := r.check(ctx, c, fmt.Sprintf("--read-data-subset=%d/%d", part, Parts)); err != nil {
+		return err
+	}
+	return r.addNote(ctx, c, note{Settings: &next}, nil)
+}
+
+func (c *catalog) isReadBackDue() bool { return time.Since(c.Tended).Abs() >= tendPeriod }

@@ -1,0 +1,177 @@
+package restic
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/urbd/urbd/internal/backup/block"
+	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/prose"
+)
+
+// This file is "urbdadm backup --repair". It removes no state, because a damaged file may still be replaced from a copy.
+
+// repair rebuilds a damaged index, and ends the doubt if the whole repository can be read then. Otherwise it finds out which
+// states are lost.
+func (r *Repository) repair(ctx context.Context, c *catalog) error {
+	if err := r.repairIndex(ctx, c); err != nil {
+		return err
+	}
+	err := r.check(ctx, c, "--read-data")
+	if errors.Is(err, errFaulty) {
+		err = r.salvage(ctx, c, err)
+	}
+	if err != nil {
+		return err
+	}
+	// "restic repair snapshots" cuts the lost blobs out of a file, and keeps the tags. A check then finds nothing wrong with a table.
+	for _, s := range c.states {
+		if s.isLost {
+			continue
+		}
+		if _, err := r.readTable(ctx, &s); errors.Is(err, folder.ErrDamaged) {
+			return fmt.Errorf("%w. Give this one up with 'restic forget %.8s %.8s', and repeat the command", err, s.note.ID, s.data.ID)
+		} else if err != nil {
+			return err
+		}
+	}
+	// The note is stored also without a doubt, because it ends what other nodes keep in their own memory.
+	if err := r.addNote(ctx, c, note{IsMended: true}, nil); err != nil {
+		return err
+	}
+	if len(c.vanished) > 0 {
+		r.say("These states have vanished, and are no longer expected: %s.", strings.Join(c.vanished, ", "))
+	}
+	r.Memory.dropDamage(c)
+	fresh, err := r.readCatalog(ctx)
+	if err != nil {
+		return err
+	}
+	*c = *fresh
+	if len(c.unreadable) > 0 {
+		return fmt.Errorf("%w: %w", folder.ErrDamaged, c.unreadableError())
+	}
+	return nil
+}
+
+// repairIndex has the index made again from the packs, if it is damaged or does not fit them.
+func (r *Repository) repairIndex(ctx context.Context, c *catalog) error {
+	err := r.runCheck(ctx, 0)
+	if !errors.Is(err, errFaulty) {
+		return err
+	}
+	if _, err = r.output(ctx, "rebuild-index", "--quiet"); err != nil {
+		return errors.Join(err, r.check(ctx, c))
+	}
+	r.say("restic has found errors, and has rebuilt the index.")
+	return nil
+}
+
+// salvage is for a repository that fails its check with a good index. It returns nil if no state needs what is damaged, and that
+// could be removed. Until then the doubt stays, because restic would build a new state on the damaged blobs.
+func (r *Repository) salvage(ctx context.Context, c *catalog, found error) error {
+	var keys, names []string
+	isIntact := map[[sha256.Size]byte]bool{}
+	for _, s := range c.states {
+		if s.isLost {
+			continue
+		}
+		if err := r.verify(ctx, &s, isIntact); errors.Is(err, folder.ErrDamaged) {
+			keys, names = append(keys, s.key), append(names, s.remembered().String())
+		} else if err != nil {
+			return errors.Join(found, err)
+		}
+	}
+	if err := r.recordDamage(ctx, c, note{Damage: c.damage}, lostTag+strings.Join(keys, ".")+"."); err != nil {
+		return errors.Join(found, err)
+	}
+	if len(keys) > 0 {
+		var ids []string
+		for _, id := range c.snapshotsOf(keys) {
+			if id != "" {
+				ids = append(ids, fmt.Sprintf("%.8s", id))
+			}
+		}
+		return fmt.Errorf("%w: %s. That costs %s. All other states are whole. Put good copies of the damaged files into the store, "+
+			"or give the lost states up with 'restic forget %s'. Then run '%s' again",
+			folder.ErrDamaged, c.damage, prose.List(names, "and"), strings.Join(ids, " "), RepairCommand)
+	}
+	err := r.removeUnusedDamage(ctx, c)
+	if err != nil {
+		return fmt.Errorf("%w: %s. No state needs what is damaged, but it could not be removed: %w", folder.ErrDamaged, c.damage, err)
+	}
+	return nil
+}
+
+// removeUnusedDamage removes all data that belong to no state, and to no snapshot of another program.
+func (r *Repository) removeUnusedDamage(ctx context.Context, c *catalog) error {
+	if err := c.unreadableError(); err != nil {
+		return err
+	}
+	ids := c.idsOf(func(s snapshot) bool { return s.tag(dataTag) != "" && c.state(s.tag(dataTag)) == nil })
+	// The file of a note that is no state's may be what is damaged. The note of damage that was stored just now keeps the doubt.
+	unneeded := c.unneeded()
+	for _, n := range c.notes {
+		if n.of.ID == "" || n.State != nil && c.state(n.Data) != nil {
+			continue
+		}
+		ids = append(ids, n.of.ID)
+		if !slices.Contains(unneeded, n.of.ID) {
+			if err := r.copyNote(ctx, c, n); err != nil {
+				return err
+			}
+		}
+	}
+	if err := r.forgetAll(ctx, ids); err != nil {
+		return err
+	}
+	if err := r.runCheck(ctx, 0); err != nil {
+		return err
+	}
+	if err := r.addNote(ctx, c, note{Settings: new(c.settings)}, nil); err != nil { // It announces the pruning.
+		return err
+	}
+	if _, err := r.output(ctx, "prune", "--quiet", "--max-unused", "0"); err != nil {
+		return err
+	}
+	return r.runCheck(ctx, 0, "--read-data")
+}
+
+// verify reads a state, except the pieces that are known to be intact. It reads one piece of each folder in any case, because the
+// folder's tree may be this state's own.
+func (r *Repository) verify(ctx context.Context, s *state, isIntact map[[sha256.Size]byte]bool) error {
+	t, err := r.readTable(ctx, s)
+	if err != nil {
+		return err
+	}
+	reader := r.readerOf(s, t)
+	defer reader.Close()
+	for _, p := range t.Volumes {
+		var indexes []int64
+		for _, index := range p.withData([]block.Run{{Count: block.Count(p.Size)}}) {
+			isFirstOfFolder := len(indexes) == 0 || indexes[len(indexes)-1]/piecesInFolder != index/piecesInFolder
+			if isFirstOfFolder || !isIntact[p.entries[index].digest] {
+				indexes = append(indexes, index)
+			}
+		}
+		err := reader.each(ctx, p, indexes, func(index int64, _ []byte) error {
+			isIntact[p.entries[index].digest] = true
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// say prints a line for the user, if there is one.
+func (r *Repository) say(format string, args ...any) {
+	if r.Stderr != nil {
+		fmt.Fprintf(r.Stderr, format+"\n", args...)
+	}
+}

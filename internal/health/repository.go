@@ -1,0 +1,37 @@
+package health
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/urbd/urbd/internal/prose"
+)
+
+// This file judges what the node has found in the repositories of restic that have the backups and snapshots of a resource.
+
+func (j *judge) repositories() {
+	for _, place := range slices.Sorted(maps.Keys(j.Repositories)) {
+		found, repair := j.Repositories[place], j.adm("backup", j.r.Name, place, "--repair")
+		report := func(reason, risk, advice string) {
+			f := Finding{Kind: BackupFails, Level: Warning, Reason: sentence(reason), Doing: doingNothing, Risk: risk}
+			f.Advise(advice, repair)
+			j.add(f)
+		}
+		if len(found.Vanished) > 0 {
+			report(fmt.Sprintf("These states have vanished from %s, and urbd has not removed them: %s", place, prose.List(found.Vanished, "and")),
+				"They cannot be restored, and whatever has removed them may remove more.",
+				"Check that the store is mounted, and whether 'restic forget' or a rule of the store has removed them. If they are lost, this command checks the rest and ends the warning.")
+		}
+		if found.Unreadable != "" {
+			report(fmt.Sprintf("Snapshot files in %s cannot be read: %s", place, found.Unreadable),
+				"The state that needs such a file cannot be restored, and the repository grows.",
+				"Replace or delete those files in the store. This command then checks the rest.")
+		}
+		if found.Doubt != "" && j.Backup == nil { // The unit of a repeated backup reports that itself.
+			report(fmt.Sprintf("The repository %s is damaged: %s", place, found.Doubt),
+				"A restore or a rollback may fail, and the repository takes no new state.",
+				"This command rebuilds a damaged index, and names the states that are lost.")
+		}
+	}
+}
