@@ -10,7 +10,7 @@ import (
 // grave is how tests, fio, and the tools that check file systems say that data are lost or
 // differ, and a Go program or a kernel that it died of a defect.
 var grave = regexp.MustCompile(`(?m)^.*(\bdiffer\b|\bfio: |fio (.*ended|.*exit) status|verify: |verify failed` +
-	`|(cmp|diff|fsck|xfs_repair|sum|fio)\b.*exit status|was fsynced|holds \d+, want \d+` +
+	`|(cmp|diff|fsck|xfs_repair|sum|fio)\b.*exit status|was fsynced|holds \d+, want \d+|; acknowledged is ` +
 	`|[Ii]nput/output error|I/O error|\bEIO\b|[Cc]orrupt|[Ss]tructure needs cleaning|[Ll]ost data|data (were|was|are) lost` +
 	`|^panic: |^fatal error: |SIGSEGV|SIGBUS|engine died|Kernel panic|BUG: |Oops: ).*$`)
 
@@ -46,4 +46,22 @@ func Grave(text string, provoked ...string) string {
 		}
 	}
 	return ""
+}
+
+// late is how a test, or a program that it runs, says that a wait was too long.
+var late = regexp.MustCompile(`\b(not|no|nothing)\b[^:\n]* within (\d|a minute)|no end after \d|no answer (for|in) \d|deadline exceeded|i/o timeout`)
+
+// nodeFailed is the error with which a test ends after one of its goroutines has reported another error.
+const nodeFailed = "native: a node failed"
+
+// crashed is how a daemon's log, which a failed test prints with an indent, tells of a bug.
+var crashed = regexp.MustCompile(`(?m)^\s*(panic|fatal error): |engine died|SIGSEGV|SIGBUS|DATA RACE`)
+
+// MissedDeadline reports whether a test on this machine has failed only by waiting too long, so that it may run once more.
+// errors are its messages of Errorf and Fatalf. output is all that it has printed, with the logs of its daemons.
+func MissedDeadline(errors []string, output string) bool {
+	isOther := func(message string) bool {
+		return Grave(message) != "" || !late.MatchString(message) && !strings.Contains(message, nodeFailed)
+	}
+	return len(errors) > 0 && late.MatchString(errors[0]) && !slices.ContainsFunc(errors, isOther) && !crashed.MatchString(output)
 }

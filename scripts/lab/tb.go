@@ -69,20 +69,21 @@ func pauseAfter(look, waited time.Duration) time.Duration {
 	return max(pollEvery, min(4*look, waited/4, longestPause))
 }
 
-// Eventually calls look until it returns nil, for at most within (scaled), and ends
-// the test with look's last error if it never did. what names the thing waited for.
+// Eventually calls look until it returns nil. It ends the test with look's last error if look has
+// returned no new error for the time within (scaled). what names the thing waited for.
 func Eventually(t TB, within time.Duration, what string, look func() error) {
 	t.Helper()
 	begin := time.Now()
-	end := begin.Add(Scale(within))
+	deadline := NewDeadline(within)
 	for {
 		looked := time.Now()
 		err := look()
 		if err == nil {
 			return
 		}
-		if time.Now().After(end) {
-			t.Fatalf("%s: not within %v: %v", what, Scale(within), err)
+		deadline.Observe(err.Error())
+		if deadline.Remaining() < 0 {
+			t.Fatalf("%s: %v: %v", what, deadline, err)
 		}
 		time.Sleep(pauseAfter(time.Since(looked), time.Since(begin)))
 	}

@@ -254,17 +254,27 @@ func (n *Node) look() (s *Status, more <-chan struct{}, silence string) {
 // patience is how long a state is waited for (scaled).
 const patience = 30 * time.Second
 
-// Await waits until events make the status of r0 as wanted. what names it.
+// Await waits until events make the status of r0 as wanted, for as long as that status makes progress. what names it.
 func (n *Node) Await(what string, ok func(*Status) bool) *Status {
 	n.t.Helper()
-	s, err := n.TryAwait(patience, ok)
-	if err != nil {
-		n.t.Fatalf("%s: %s: %v", n.Name, what, err)
+	deadline := lab.NewDeadline(patience)
+	for {
+		s, more, silence := n.look()
+		if ok(s) {
+			return s
+		}
+		deadline.Observe(s.String())
+		if deadline.Remaining() <= 0 {
+			n.t.Fatalf("%s: %s: %v: %v %s", n.Name, what, deadline, s, silence)
+		}
+		select {
+		case <-more:
+		case <-time.After(deadline.Remaining()):
+		}
 	}
-	return s
 }
 
-// TryAwait is Await for at most limit (scaled), with an error at its end.
+// TryAwait waits for at most limit (scaled) until the status is as wanted, whatever progress it makes.
 func (n *Node) TryAwait(limit time.Duration, ok func(*Status) bool) (*Status, error) {
 	end := time.After(lab.Scale(limit))
 	for {
