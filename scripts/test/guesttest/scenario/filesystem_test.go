@@ -24,3 +24,33 @@ func TestWrite_FileSystemsFailOver(t *testing.T) {
 		from, to = to, from
 	}
 }
+
+// The main job: a mounted file system goes on through a cut link, and the peer has all of it when the Primary is lost.
+//
+//urbd:short
+func TestWrite_CutLinkAndFailOver(t *testing.T) {
+	c := newPair(t, resource{modules: []string{"ext4"}, sums: true})
+	write := func(name string) string {
+		return c.a.Shell("dd if=/dev/urandom of=/mnt/" + name + " bs=64k count=32 conv=fsync status=none; sync /mnt; md5sum /mnt/" + name)
+	}
+	c.a.adm("primary", "r0")
+	c.a.Shell("mkfs.ext4 -q " + c.a.dev(0) + "; mkdir -p /mnt; mount " + c.a.dev(0) + " /mnt")
+	want := write("1-replicated")
+
+	c.b.Cut()
+	want += write("2-resynchronised")
+	c.each(func(h *host) { h.await("loss of the peer", lost) })
+	c.b.Mend()
+	c.inSync()
+	want += write("3-replicated")
+
+	c.a.Cut()
+	c.b.await("loss of the Primary", lost)
+	c.b.adm("primary", "--force", "r0")
+	got := c.b.Shell("mkdir -p /mnt; mount " + c.b.dev(0) + " /mnt; md5sum /mnt/[0-9]*")
+	if got != want {
+		t.Errorf("the files differ after the fail-over:\n%swant\n%s", got, want)
+	}
+	c.b.Shell("umount /mnt; e2fsck -fn " + c.b.dev(0))
+	c.a.Shell("umount /mnt")
+}
