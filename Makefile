@@ -116,13 +116,15 @@ demo: ## two nodes, file systems, a cut cable, a fail-over
 
 # --- tests: docs/internals/testing.md
 
+TEST_DEPS = $(if $(filter-out build vet lint sim,$(or $(ONLY),all)),deps)
+
 .PHONY: test
-test: $(if $(filter-out build vet lint,$(or $(ONLY),all)),deps) ## everything that a change has to pass (some stages: ONLY="vet lint unit")
+test: $(TEST_DEPS) ## what a change has to pass, in 15 minutes (some stages: ONLY="vet lint unit")
 	@go run ./scripts/test/runtests $(ONLY)
 
-.PHONY: quick
-quick: ## two minutes of it: vet, tests without real daemons, a few lives
-	@go run ./scripts/test/runtests quick
+.PHONY: test-all
+test-all: $(TEST_DEPS) ## all tests, with the race detector and every guest, in 75 minutes (ONLY too)
+	@go run ./scripts/test/runtests all $(ONLY)
 
 SEEDS ?= 100
 FROM ?= 0
@@ -140,7 +142,7 @@ endif
 GIVEN = $(foreach v,$(sort $(.VARIABLES)),$(if $(filter command line,$(origin $v)),'$v=$(subst ','\'',$(value $v))'))
 
 .PHONY: long
-long: ## a run that is too long for "make test" (JOB=storm); without JOB, the list of them
+long: ## a run that is too long for "make test-all" (JOB=storm); without JOB, the list of them
 	@go run ./scripts/test/runtests long $(GIVEN)
 
 # --- measurements: docs/internals/performance.md

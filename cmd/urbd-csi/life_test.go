@@ -162,6 +162,7 @@ func expectCode(t *testing.T, err error, want codes.Code) {
 	}
 }
 
+//urbd:short
 func TestTheLifeOfVolumes(t *testing.T) {
 	s := newSite(t, time.Hour)
 	alpha, beta, gamma := s.nodes[0], s.nodes[1], s.nodes[2]

@@ -433,6 +433,8 @@ func TestLongRestoresOfMissingStates(t *testing.T) {
 }
 
 // Locations and Secrets keep these forms for ever.
+//
+//urbd:short
 func TestStoredForms(t *testing.T) {
 	for text, into := range map[string]any{
 		`{"namespace":"shop","claim":"data","class":"urbd","accessMode":"ReadWriteOnce","size":16777216,"fs":"ext4","sector":4096,"origin":"v"}`: &task.Description{},

@@ -58,6 +58,8 @@ func expectQEMUReads(t failer, p Place, name string, want map[int]content) {
 }
 
 // Whatever happens to the volumes, each state that is kept has what they had at its instant, for us and for QEMU.
+//
+//urbd:long [2-5]
 func TestStatesAreWhatTheVolumesWere(t *testing.T) {
 	for seed := range 6 {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -17,6 +17,8 @@ func congestible(s *stage) {
 // The resync that follows Ahead has no exchange of bitmaps. Its target copies the blocks that P_OUT_OF_SYNC has named,
 // so it must keep those bits even if it is still busy with a verify. The Primary pulls ahead after each event of a
 // short verify in turn, and play compares the disks afterwards.
+//
+//urbd:long
 func TestPrimaryPullsAheadAsAVerifyEnds(t *testing.T) {
 	const events = 90
 	for name, layout := range map[string]setup{

@@ -8,6 +8,8 @@ import (
 )
 
 // In an aimed life many more troubles come just after a change of state than in another one, and errands occur.
+//
+//urbd:long
 func TestAimedLives(t *testing.T) {
 	isChange := regexp.MustCompile(`^n\d (conn|disk|repl|role|peer-disk) `).MatchString
 	hits, errandsDone := map[bool]int{}, 0

@@ -93,6 +93,8 @@ func TestThinStory(t *testing.T) {
 }
 
 // A resync of any kind is interrupted at any moment, and goes on.
+//
+//urbd:long
 func TestResyncInterrupted(t *testing.T) {
 	for seed := uint64(1); seed <= 24; seed++ {
 		p := featurePair(seed, func(c *PairConfig) {

@@ -113,6 +113,8 @@ func TestAheadBesideAnotherVolume(t *testing.T) {
 }
 
 // The connection, the peer or the writer go while one is Ahead.
+//
+//urbd:long
 func TestAheadInterrupted(t *testing.T) {
 	for seed := uint64(1); seed <= 24; seed++ {
 		p := aheadPair(seed, []uint32{101, 121}[seed/13])

@@ -3,6 +3,8 @@ package sim
 import "testing"
 
 // TestCrashImages attaches what power cuts may leave of meta data.
+//
+//urbd:long
 func TestCrashImages(t *testing.T) {
 	var total CrashReport
 	for seed := uint64(1); total.Images < 5000; seed++ {

@@ -45,6 +45,7 @@ func TestFarSiteTakesOverByForce(t *testing.T) {
 	}, majority, farSite(nA))
 }
 
+//urbd:long
 func TestFarSiteLives(t *testing.T) {
 	for seed := uint64(1); seed <= 20; seed++ {
 		if l := LiveCluster(Options{Seed: seed, Skewed: true, Far: true}); l.Fail != nil {

@@ -38,6 +38,7 @@ func TestFoldedWritesAreMarked(t *testing.T) {
 	})
 }
 
+//urbd:long
 func TestFoldedEpochEnds(t *testing.T) {
 	for name, by := range map[string]func(*stage){
 		"flush":  func(s *stage) { s.ends(s.vol(nA).Submit(replication.OpFlush, 0, 0, false, nil), 0) },

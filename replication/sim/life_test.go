@@ -15,6 +15,7 @@ func BenchmarkLife(b *testing.B) {
 	}
 }
 
+//urbd:long
 func TestClusterRegressions(t *testing.T) {
 	for seed, what := range map[uint64]string{
 		2495:    "writes that failed for want of quorum left their epoch open",
@@ -68,6 +69,8 @@ func TestLatestClusterRegressions(t *testing.T) {
 }
 
 // These lives have found something too, and may have thin disks.
+//
+//urbd:long
 func TestLaterClusterRegressions(t *testing.T) {
 	for seed, what := range map[uint64]string{
 		61000169: "the simulator's: a Primary that was overtaken while its daemon restarted was never demoted",

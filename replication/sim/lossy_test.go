@@ -22,6 +22,7 @@ func TestVolumeDoesNotOutgrowAPeerThatHasRemovedIt(t *testing.T) {
 	}
 }
 
+//urbd:long
 func TestLivesOnALossyNetwork(t *testing.T) {
 	for seed := uint64(1); seed <= 10; seed++ {
 		if l := LiveCluster(Options{Seed: seed, Skewed: true, Lossy: true}); l.Fail != nil {
@@ -73,6 +74,7 @@ func TestDemotionDuringAHandshake(t *testing.T) {
 	}
 }
 
+//urbd:long
 func TestLivesOfRaces(t *testing.T) {
 	for seed := uint64(3980); seed < 4020; seed++ {
 		if l := LiveCluster(Options{Seed: seed, Races: true}); l.Fail != nil {

@@ -313,6 +313,7 @@ var boldRegressions = []struct {
 	{Options{Seed: 89002537, Level: 124}, "the simulator's: its operator had no repair for split brain where each node had the newer data of one volume"},
 }
 
+//urbd:long
 func TestBoldRegressions(t *testing.T) {
 	for _, r := range boldRegressions {
 		r.o.Dense = true
@@ -324,6 +325,8 @@ func TestBoldRegressions(t *testing.T) {
 }
 
 // These lives have found something too. Their disks may lose their caches.
+//
+//urbd:long
 func TestLaterPairRegressions(t *testing.T) {
 	for what, o := range map[string]Options{
 		"the late ack of a resync block cleared the mark of a write that the target had refused":                   {Seed: 91001304, Level: 124},
@@ -347,6 +350,7 @@ func TestLaterPairRegressions(t *testing.T) {
 	}
 }
 
+//urbd:long
 func TestFullRegressions(t *testing.T) {
 	for _, r := range fullRegressions {
 		r.o.Dense = true

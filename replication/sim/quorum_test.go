@@ -25,6 +25,8 @@ var promises = []promise{
 }
 
 // Each failure of one node or link, and each of two at once. A Primary writes if, and only if, it has quorum.
+//
+//urbd:long .*-5
 func TestQuorumAfterEachFailure(t *testing.T) {
 	for _, p := range promises {
 		for n := 3; n <= 5; n++ {

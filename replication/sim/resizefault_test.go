@@ -87,6 +87,8 @@ func TestResizeCommitReachesOnlyAClient(t *testing.T) {
 // A client begins a generation, which the server that stays good gets late, while the others are to
 // give up their data. If the client dies when one has, the disks become UpToDate without force; if not,
 // both the command and its write succeed.
+//
+//urbd:long
 func TestServerGivesWayInANewGeneration(t *testing.T) {
 	for name, c := range map[string]struct {
 		node    int

@@ -3,6 +3,8 @@ package sim
 import "testing"
 
 // These skewed lives have found something.
+//
+//urbd:long
 func TestSkewedRegressions(t *testing.T) {
 	for seed, what := range map[uint64]string{
 		3185:     "the simulator's: a verify marked blocks that it could not read, and no operator looked at them",

@@ -273,6 +273,7 @@ var sweepRegressions = []struct{ name, what string }{
 	{"3+1 client/migrate/crash 0", "a resuming Primary refused the data of a partner that had been demoted"},
 }
 
+//urbd:long
 func TestSweepRegressions(t *testing.T) {
 	for _, r := range sweepRegressions {
 		c := namedCase(t, r.name+"@0")

@@ -188,6 +188,8 @@ var survivors = map[string]struct {
 
 // One of two Primaries dies at any moment of a new generation, of which the other one or its server hears
 // late or never. The other one goes on, at once or when the first is back.
+//
+//urbd:long
 func TestPrimaryDiesInANewGeneration(t *testing.T) {
 	for name, c := range survivors {
 		for _, slow := range []struct{ server, other, between int64 }{{20e6, 0, 0}, {0, 20e6, 0}, {20e6, 20e6, 0}, {0, 20e6, 30e6}, {20e6, 0, 30e6}} {

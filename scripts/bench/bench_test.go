@@ -22,6 +22,7 @@ func two(less bool, drbd, urbd []float64) *results {
 	return r
 }
 
+//urbd:short
 func TestRatio(t *testing.T) {
 	for _, x := range []struct {
 		less       bool
@@ -48,6 +49,7 @@ func TestRatio(t *testing.T) {
 	}
 }
 
+//urbd:short
 func TestLoad(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{
@@ -70,6 +72,7 @@ func TestLoad(t *testing.T) {
 	}
 }
 
+//urbd:short
 func TestBlocks(t *testing.T) {
 	all := blocks(options{run: "."})
 	if len(all) != 3 || len(all[0].workloads) != len(workloads) || len(all[1].workloads) >= len(workloads) {
@@ -83,6 +86,7 @@ func TestBlocks(t *testing.T) {
 	}
 }
 
+//urbd:short
 func TestReport(t *testing.T) {
 	r := two(false, []float64{10}, []float64{25})
 	var b strings.Builder

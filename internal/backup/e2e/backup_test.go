@@ -12,6 +12,8 @@ import (
 )
 
 // Whatever the daemon remembers, only the differences are stored.
+//
+//urbd:short
 func TestBackup_StoresOnlyChanges(t *testing.T) {
 	c := native.New(t, native.Options{DiskMB: 16})
 	alpha, beta, folder := c.Nodes[0], c.Nodes[1], t.TempDir()+"/r0"

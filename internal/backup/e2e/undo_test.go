@@ -11,6 +11,7 @@ import (
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
+//urbd:short
 func TestRestore_WritesOnlyWhatDiffers(t *testing.T) {
 	c, folder := native.New(t, native.Options{Volumes: 2, DiskMB: 16}), t.TempDir()+"/r0"
 	alpha := c.Nodes[0]

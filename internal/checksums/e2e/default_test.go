@@ -20,6 +20,8 @@ func awaitSums(t *testing.T, n *native.Node) {
 }
 
 // create-md gives checksums to a new disk, keeps them at a repair, and does not deny them to a used disk for long.
+//
+//urbd:short
 func TestCreateMDGivesChecksums(t *testing.T) {
 	c := native.New(t, native.Options{DiskMB: 16, NoTimeouts: true, Down: true})
 	a, b := c.Nodes[0], c.Nodes[1]

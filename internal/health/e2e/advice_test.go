@@ -57,6 +57,8 @@ func withTieBreaker(t *testing.T) *native.Cluster {
 
 // The Primary is cut off, another node takes over, and the old Primary comes back. Each node has one finding at each
 // stage, and the advice of either Primary leaves the new one in service.
+//
+//urbd:short
 func TestPrimaryIsLostAndComesBack(t *testing.T) {
 	c := withTieBreaker(t)
 	gamma := c.Nodes[2]

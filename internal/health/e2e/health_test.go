@@ -180,6 +180,7 @@ func TestVerifyAndSize(t *testing.T) {
 	says(t, a, "health r0", 0, "here has room for", "last offered", "grow it")
 }
 
+//urbd:short
 func TestQuorum(t *testing.T) {
 	c := native.New(t, native.Options{Nodes: []string{"alpha", "beta", "gamma"}, DiskMB: 16, More: majority, LastingVotes: true})
 	a, b, g := c.Nodes[0], c.Nodes[1], c.Nodes[2]

@@ -115,6 +115,7 @@ func awaitBook(t *testing.T, m *servicelab.Machine, folder, topic, key string) {
 	})
 }
 
+//urbd:short
 func TestMessages(t *testing.T) {
 	native.NeedCell(t)
 	all := servicelab.Install(t, lab.New(t, lab.Options{Nodes: []string{"alpha", "beta", "gamma"}, DiskMB: 16}), "../../..")

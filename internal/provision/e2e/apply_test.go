@@ -143,6 +143,7 @@ func TestApply_Pair(t *testing.T) {
 	expectText(t, gamma.Run("urbdadm", "sh-md-dev", "demo"), "/dev/sdc")
 }
 
+//urbd:short
 func TestDestroy(t *testing.T) {
 	w := newWorkshop(t, threeNodes, "alpha", "beta", "gamma")
 	alpha, beta, gamma := w.Nodes[0], w.Nodes[1], w.Nodes[2]

@@ -12,6 +12,8 @@ import (
 const witnessHeading = "Or two servers and a witness"
 
 // The page has two ways to set the resource up, and goes on in the same way after both.
+//
+//urbd:short
 func TestManual_FirstSteps(t *testing.T) {
 	t.Run("tie-breaker", func(t *testing.T) { followFirstSteps(t, witnessHeading) })
 	t.Run("witness", func(t *testing.T) { followFirstSteps(t, "Set up the resource") })

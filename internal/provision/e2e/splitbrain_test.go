@@ -104,6 +104,7 @@ func ownEtc(c *native.Cluster) {
 	})
 }
 
+//urbd:short
 func TestSplitBrain_Pair(t *testing.T) {
 	adm, _ := exec.LookPath("urbdadm") // Without it there is no cell, and New says so.
 	c := native.New(t, native.Options{DiskMB: 16, Volumes: 2,

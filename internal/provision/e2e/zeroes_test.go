@@ -53,6 +53,8 @@ func TestInit_KeepsADiskThatLooksEmpty(t *testing.T) {
 }
 
 // The volume grows by apply, by resize, and by itself when its last small disk is replaced.
+//
+//urbd:short
 func TestGrowth_ReadsAsZeroes(t *testing.T) {
 	w := newWorkshop(t, threeNodes, "alpha", "beta", "gamma")
 	alpha, beta := w.Nodes[0], w.Nodes[1]

@@ -41,6 +41,7 @@ func covers(bytes uint64) func(*health.Checksums) bool {
 	return func(c *health.Checksums) bool { return c.KnownBytes == bytes && c.Share == 1 }
 }
 
+//urbd:short
 func TestTwoDisksWithChecksums(t *testing.T) {
 	c := native.New(t, native.Options{DiskMB: 24, Checksums: true, NoTimeouts: true})
 	alpha, beta := c.Nodes[0], c.Nodes[1]

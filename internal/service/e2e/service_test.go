@@ -105,6 +105,7 @@ func TestRefusalsAndTheBareRole(t *testing.T) {
 	all.Each(func(m *servicelab.Machine) { m.Sh("test ! -e " + servicefile.Path(db)) })
 }
 
+//urbd:short
 func TestLifeOfAService(t *testing.T) {
 	all := withApp(t)
 	alpha, beta, gamma := all[0], all[1], all[2]

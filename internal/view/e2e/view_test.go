@@ -15,6 +15,7 @@ import (
 	"github.com/urbd/urbd/scripts/test/native/fault"
 )
 
+//urbd:short
 func TestViewKeepsItsInstant(t *testing.T) {
 	c := native.New(t, native.Options{})
 	volume := promote(t, c, 0)

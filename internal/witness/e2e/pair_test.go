@@ -16,6 +16,8 @@ import (
 )
 
 // A witness follows a resource that changes, keeps its vote through a crash, dials the servers if it must, and ends with its token.
+//
+//urbd:short
 func TestLifeOfAPair(t *testing.T) {
 	p := newPair(t, native.Options{Spare: 1, Net: `verify-alg sha256; after-sb-0pri discard-zero-changes; data-integrity-alg crc32c;`})
 	p.Up()

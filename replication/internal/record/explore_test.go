@@ -84,6 +84,7 @@ func (s *search) explore(without rule) (states int, found *finding) {
 	return len(origins), nil
 }
 
+//urbd:long
 func TestExplore(t *testing.T) {
 	for _, s := range slices.Concat(searches, adminSearches, snapshotSearches) {
 		if !s.large || *large {
@@ -101,6 +102,8 @@ func (s *search) expectNoFinding(t *testing.T) {
 }
 
 // Without any one safety rule, a promise is broken.
+//
+//urbd:long
 func TestEachRuleIsNeeded(t *testing.T) {
 	last := ruleReplaced
 	for _, s := range searches {

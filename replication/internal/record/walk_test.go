@@ -111,6 +111,7 @@ func (s *search) walkBounds(dice *rand.Rand) budget {
 	return b
 }
 
+//urbd:long
 func TestRandomWalks(t *testing.T) {
 	for seed := range *walks {
 		s, dice := &searches[seed%uint64(len(searches))], rand.New(rand.NewPCG(seed, 0))

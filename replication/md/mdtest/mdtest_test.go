@@ -2,6 +2,7 @@ package mdtest
 
 import "testing"
 
+//urbd:long
 func TestImagesHaveTheirHashes(t *testing.T) {
 	for _, name := range Names {
 		if p := load(t, name); p.image.Hash() != p.hash {

@@ -17,6 +17,8 @@ import (
 // TestPackagesAreInstalledAndRemoved installs the packages on a copy of this machine, uses what they bring, and
 // removes them: what was there before is there again, and nothing else. The copy is an
 // overlay, in namespaces of its own, and goes with its last process.
+//
+//urbd:long
 func TestPackagesAreInstalledAndRemoved(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root, to install packages in a namespace")

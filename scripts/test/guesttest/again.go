@@ -28,7 +28,7 @@ func (a attempt) text() string {
 }
 
 // repeat runs each test that failed once more, alone. One that passes then counts as
-// passed, and is named as unsteady; what tells of lost data or a panic stays failed.
+// passed, and is named as flaky; what tells of lost data or a panic stays failed.
 func repeat(ctx context.Context, o options, groups []group, out *reporter) {
 	for _, first := range out.takeEnded() {
 		g, found := only(groups, first)
@@ -54,7 +54,7 @@ func repeat(ctx context.Context, o options, groups []group, out *reporter) {
 // again says, where the guest's kernel may have a say too.
 func settle(first attempt, again []attempt) (events []event) {
 	if len(again) == 1 && again[0].passed() {
-		return append([]event{{Action: unsteady, Package: first.pkg, Test: first.test, Output: first.text()}}, again[0].events...)
+		return append([]event{{Action: flaky, Package: first.pkg, Test: first.test, Output: first.text()}}, again[0].events...)
 	}
 	last := len(first.events) - 1
 	events = append(events, first.events[:last]...)

@@ -17,8 +17,8 @@ func TestSettle(t *testing.T) {
 	passed := attempt{"p", "TestA", []event{say("TestA", "run", ""), say("TestA", "pass", "")}}
 	kernel := attempt{"p", "TestKernel_A", []event{say("TestKernel_A", "fail", "")}}
 	for name, c := range map[string]struct {
-		again            []attempt
-		passed, unsteady int
+		again         []attempt
+		passed, flaky int
 	}{
 		"passes":                    {[]attempt{passed}, 1, 1},
 		"fails again":               {[]attempt{failed}, 0, 0},
@@ -27,11 +27,11 @@ func TestSettle(t *testing.T) {
 	} {
 		r := newReporter(true, false)
 		r.publish(settle(failed, c.again)...)
-		if r.passed != c.passed || r.failed != 1-c.passed || len(r.unsteady) != c.unsteady {
-			t.Errorf("%s: %d passed, %d failed, %d unsteady", name, r.passed, r.failed, len(r.unsteady))
+		if r.passed != c.passed || r.failed != 1-c.passed || len(r.flaky) != c.flaky {
+			t.Errorf("%s: %d passed, %d failed, %d flaky", name, r.passed, r.failed, len(r.flaky))
 		}
-		if c.unsteady == 1 && r.unsteady[0].Output != "too late\n" {
-			t.Errorf("%s: it said %q", name, r.unsteady[0].Output)
+		if c.flaky == 1 && r.flaky[0].Output != "too late\n" {
+			t.Errorf("%s: it said %q", name, r.flaky[0].Output)
 		}
 	}
 }

@@ -19,9 +19,9 @@ type event struct {
 	Output  string  `json:",omitempty"`
 }
 
-// unsteady is the action of an event, ours alone, before that of a test that passed at
+// flaky is the action of an event, ours alone, before that of a test that passed at
 // its second try: its output is that of the first.
-const unsteady = "unsteady"
+const flaky = "flaky"
 
 // reporter gathers the events of all guests into one stream. Every package ends
 // once, after its last guest, as go test would have it.
@@ -33,7 +33,7 @@ type reporter struct {
 	silent   bool // with holds: what passed, too
 	running  map[string][]event
 	ended    []attempt
-	unsteady []event         // tests that failed and then passed, with what they said first
+	flaky    []event         // tests that failed and then passed, with what they said first
 	packages map[string]bool // failed, by package
 	output   map[string]*strings.Builder
 	passed   int
@@ -104,8 +104,8 @@ func (r *reporter) report(e event) {
 		r.passed++
 	case top && e.Action == "skip":
 		r.skipped++
-	case e.Action == unsteady:
-		r.unsteady = append(r.unsteady, e)
+	case e.Action == flaky:
+		r.flaky = append(r.flaky, e)
 	}
 	if r.json {
 		r.write(e)
@@ -170,8 +170,8 @@ func (r *reporter) end() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.json {
-		for _, e := range r.unsteady {
-			fmt.Printf("!!! UNSTEADY: %s failed, and passed when it ran again, alone. It said:\n%s\n", e.Test, strings.TrimRight(e.Output, "\n"))
+		for _, e := range r.flaky {
+			fmt.Printf("!!! FLAKY: %s failed, and passed when it ran again, alone. It said:\n%s\n", e.Test, strings.TrimRight(e.Output, "\n"))
 		}
 		if r.skipped > 0 {
 			fmt.Printf("%d skipped\n", r.skipped)

@@ -42,7 +42,7 @@ func grave(said string, logs []string) string {
 var panicked = regexp.MustCompile(`(?m)^.*(^panic: |^fatal error: |engine died).*$`)
 
 // repeat runs each row that failed once more, alone. One that passes then counts as passed,
-// and is named as unsteady.
+// and is named as flaky.
 func (t *tally) repeat(ctx context.Context, o options, bin string, all []*rows.Row) {
 	logs, _ := filepath.Glob(filepath.Join(o.out, "guest-*", "interop", "*urbd*.log"))
 	for _, r := range all {
@@ -67,7 +67,7 @@ func (t *tally) repeat(ctx context.Context, o options, bin string, all []*rows.R
 		for rule := range second.rules {
 			t.rules[rule] = true
 		}
-		fmt.Printf("UNSTEADY %s failed, and passed when it ran again, alone. It said:\n    %s\n", r.Name,
+		fmt.Printf("FLAKY %s failed, and passed when it ran again, alone. It said:\n    %s\n", r.Name,
 			strings.ReplaceAll(strings.TrimSpace(said), "\n", "\n    "))
 	}
 }

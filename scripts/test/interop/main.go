@@ -4,7 +4,7 @@
 //
 //	go run ./scripts/test/interop
 //	go run ./scripts/test/interop -run 'split-brain' -v
-//	go run ./scripts/test/interop -quick
+//	go run ./scripts/test/interop -tag quick
 //	go run ./scripts/test/interop -list
 //
 // Rows with the tag 9 run beside DRBD 9 as well, where URBD_DRBD9 names a folder with its modules for
@@ -44,7 +44,7 @@ type options struct {
 	tables  string
 	run     string
 	pairs   string
-	quick   bool
+	tag     string
 	once    bool
 	list    bool
 	verbose bool
@@ -64,7 +64,7 @@ func main() {
 	flag.StringVar(&o.run, "run", ".", "only rows that match this `regexp`")
 	flag.StringVar(&o.pairs, "pairs", allPairs, "which clusters: lists, the first of each says what is right")
 	flag.BoolVar(&o.once, "once", false, "do not run a row again that has failed")
-	flag.BoolVar(&o.quick, "quick", false, "only rows that are tagged quick")
+	flag.StringVar(&o.tag, "tag", "", "only rows that have this `tag`")
 	flag.BoolVar(&o.list, "list", false, "print the rows")
 	flag.BoolVar(&o.verbose, "v", false, "print what was seen after every step")
 	flag.IntVar(&o.guests, "guests", vm.AtOnce(), "guests at once")
@@ -108,7 +108,7 @@ func choose(o options) (some []*rows.Row, err error) {
 		all = rowsFor(o.reference(), all)
 	}
 	for _, r := range all {
-		if re.MatchString(r.Name) && (!o.quick || r.Has("quick")) {
+		if re.MatchString(r.Name) && (o.tag == "" || r.Has(o.tag)) {
 			some = append(some, r)
 		}
 	}

@@ -25,6 +25,8 @@ func (c *Cluster) same(l *Load, volume int) {
 
 // The link breaks under load, the Primary goes on, the link comes back: exactly what was
 // written meanwhile is copied.
+//
+//urbd:short
 func TestLinkCutUnderLoad(t *testing.T) {
 	c := New(t, Options{})
 	a, b := c.Nodes[0], c.Nodes[1]

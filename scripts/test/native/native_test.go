@@ -31,6 +31,8 @@ func qemuIO(n *Node, minor int, commands ...string) {
 
 // What a program writes to the Primary's socket is on both disks, byte by byte; the peer
 // takes over, and both live through a crash and a restart of the daemon.
+//
+//urbd:short
 func TestPair(t *testing.T) {
 	start := time.Now()
 	c := New(t, Options{})
@@ -84,6 +86,8 @@ func (c *Cluster) holds(want []byte) {
 }
 
 // Three nodes are apart but for the network.
+//
+//urbd:short
 func TestThreeNodes(t *testing.T) {
 	c := New(t, Options{Nodes: []string{"one", "two", "three"}, Down: true})
 	seen := map[string]string{}
@@ -130,6 +134,8 @@ func hello(from, to *Node) (err error) {
 const killedEnv = "URBD_TEST_KILLED"
 
 // A cluster is gone when its test is killed: processes, mounts, disks.
+//
+//urbd:short
 func TestKilled(t *testing.T) {
 	ready := os.Getenv(killedEnv)
 	if ready != "" {

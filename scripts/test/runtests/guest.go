@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"strings"
 
@@ -21,7 +22,14 @@ func guest(t *tally, free *os.File) error {
 		t.warn("GUEST TESTS SKIPPED, nothing ran on real ublk (URBD_SKIP_GUEST=1)")
 		return nil
 	}
-	args := []string{"run", "./scripts/test/guesttest", "-json", "-timeout", hungGuest, leftOut(thoroughGuests)}
+	args := []string{"run", "./scripts/test/guesttest", "-json", "-timeout", hungGuest}
+	if !isAll {
+		short, err := shortScenarios()
+		if err != nil {
+			return err
+		}
+		args = append(args, "-run", anyOf(short))
+	}
 	var released []string // their daemons are upgraded, and taken back to, below a mounted file system
 	for _, commit := range gotool.Upgradable {
 		switch {
@@ -41,12 +49,26 @@ func guest(t *tally, free *os.File) error {
 	return t.goTest("guest", c)
 }
 
+// shortScenarios returns the patterns of the guests' tests that belong to "make test".
+func shortScenarios() ([]string, error) {
+	all, err := testPackages()
+	if err != nil {
+		return nil, err
+	}
+	for _, p := range all {
+		if p.path == scenarios && len(p.marks[shortMark]) > 0 {
+			return p.marks[shortMark], nil
+		}
+	}
+	return nil, fmt.Errorf("no test in %s has the mark %s", scenarios, shortMark)
+}
+
 // guestNewer is one guest.
 func guestNewer(t *tally) error {
 	if os.Getenv("URBD_SKIP_GUEST") == "1" {
 		return nil // the stage guest says so
 	}
-	c := command("go", "run", "./scripts/test/guesttest", "-json", "-out", "out/guest-newer", "-run", newerTests, leftOut(thoroughNewer))
+	c := command("go", "run", "./scripts/test/guesttest", "-json", "-out", "out/guest-newer", "-run", newerTests)
 	c.Env = append(c.Env, "URBD_GUEST_KERNEL="+newerKernel)
 	return t.goTest("guest with a newer kernel", c)
 }

@@ -9,25 +9,29 @@ import (
 	"strings"
 )
 
-// interop runs the selection of the differential harness, a row as a test.
+// interop runs the rows of the differential harness that have the tag of this run's tier, a row as a test.
 func interop(t *tally, flags ...string) error {
 	if os.Getenv("URBD_SKIP_GUEST") == "1" {
 		t.warn("INTEROP SKIPPED, nothing was compared with kernel DRBD (URBD_SKIP_GUEST=1)")
 		return nil
 	}
-	return t.count("interop", command("go", append([]string{"run", "./scripts/test/interop", "-quick"}, flags...)...), t.readRows)
+	tag := "short"
+	if isAll {
+		tag = "quick"
+	}
+	return t.count("interop", command("go", append([]string{"run", "./scripts/test/interop", "-tag", tag}, flags...)...), t.readRows)
 }
 
-// readRows counts rows, one line each: "pass NAME..." or "FAIL NAME...". After "UNSTEADY
+// readRows counts rows, one line each: "pass NAME..." or "FAIL NAME...". After "FLAKY
 // NAME", which says that one of the latter passed when it ran again, follows indented how
 // it had failed.
 func (t *tally) readRows(stage string, r io.Reader) {
-	unsteady, text := "", ""
+	flaky, text := "", ""
 	settle := func() {
-		if unsteady != "" {
-			t.doubt(unsteady, text)
+		if flaky != "" {
+			t.noteFlaky(flaky, text)
 		}
-		unsteady, text = "", ""
+		flaky, text = "", ""
 	}
 	defer settle()
 	lines := bufio.NewScanner(r)
@@ -35,7 +39,7 @@ func (t *tally) readRows(stage string, r io.Reader) {
 		fmt.Println(lines.Text())
 		verdict, rest, _ := strings.Cut(lines.Text(), " ")
 		name, _, _ := strings.Cut(rest, " ")
-		if unsteady != "" && strings.HasPrefix(lines.Text(), "    ") {
+		if flaky != "" && strings.HasPrefix(lines.Text(), "    ") {
 			text += lines.Text() + "\n"
 			continue
 		}
@@ -46,9 +50,9 @@ func (t *tally) readRows(stage string, r io.Reader) {
 		case "FAIL":
 			t.failed++
 			t.failures = append(t.failures, stage+" "+name)
-		case "UNSTEADY":
-			unsteady = stage + " " + name
-			t.failures = slices.DeleteFunc(t.failures, func(f string) bool { return f == unsteady })
+		case "FLAKY":
+			flaky = stage + " " + name
+			t.failures = slices.DeleteFunc(t.failures, func(f string) bool { return f == flaky })
 			t.failed--
 			t.passed++
 		}

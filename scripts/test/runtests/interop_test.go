@@ -14,14 +14,14 @@ FAIL two uu:2s
     uu: settled is "no"
 FAIL three uu:2s
     uu: B data is "x"
-UNSTEADY two failed, and passed when it ran again, alone. It said:
+FLAKY two failed, and passed when it ran again, alone. It said:
     uu: settled is "no"
 3 rows, 2 passed, 1 failed
 `))
 	if got.passed != 2 || got.failed != 1 || !slices.Equal(got.failures, []string{"interop three"}) {
 		t.Errorf("%d passed, %d failed, %q", got.passed, got.failed, got.failures)
 	}
-	if len(got.unsteady) != 1 || !strings.HasPrefix(got.unsteady[0], "interop two failed") || !strings.Contains(got.unsteady[0], "settled") {
-		t.Errorf("unsteady: %q", got.unsteady)
+	if len(got.flaky) != 1 || !strings.HasPrefix(got.flaky[0], "interop two failed") || !strings.Contains(got.flaky[0], "settled") {
+		t.Errorf("flaky: %q", got.flaky)
 	}
 }

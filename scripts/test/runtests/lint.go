@@ -21,7 +21,7 @@ func vet(t *tally) error {
 	return eachModule(func(m goModule) error {
 		var errs []error
 		for _, args := range m.passes() {
-			errs = append(errs, t.check("vet", m.in(rarelyCollecting(command("go", append([]string{"vet"}, args...)...)))))
+			errs = append(errs, t.check("vet", m.in(lowPriority("go", append([]string{"vet"}, args...)...))))
 		}
 		return errors.Join(errs...)
 	})
@@ -39,6 +39,9 @@ func lint(t *tally) error {
 		}
 		return errors.Join(errs...)
 	})
+	if !isAll { // deadcode has no cache, and analyses the whole tree four times.
+		return err
+	}
 	return errors.Join(err, t.findDeadCode())
 }
 

@@ -28,6 +28,7 @@ func plant(t *testing.T, more ...string) {
 	}
 }
 
+//urbd:long
 func TestDeadCodeIsFound(t *testing.T) {
 	for _, c := range []struct {
 		name, want string // want is a part of the one failure.

@@ -1,9 +1,8 @@
-// Command runtests runs the stages of "make test" and sums them up.
+// Command runtests runs the stages of "make test" and "make test-all", and sums them up.
 //
 //	go run ./scripts/test/runtests
 //	go run ./scripts/test/runtests vet lint unit
-//	go run ./scripts/test/runtests quick
-//	go run ./scripts/test/runtests thorough
+//	go run ./scripts/test/runtests all
 //	go run ./scripts/test/runtests long JOB=storm SECONDS=60
 //
 // Without names all stages run, whatever fails; schedule.go says which of them run beside
@@ -12,7 +11,7 @@
 // package that does not build, count as one. A table says what time each stage took. The
 // last line is "N passed, N failed", and the exit status is 1 if anything failed.
 //
-// After "thorough" the stages also run the expensive tests that thorough.go lists.
+// After "all" the stages run the tests of both tiers. tier.go says how a test names its tier.
 //
 // With "long" it runs a job of "make long" instead; jobs.go has their table.
 package main
@@ -28,21 +27,19 @@ import (
 	"github.com/urbd/urbd/scripts/gotool"
 )
 
-// stages are the parts of "make test" and "make quick", by name.
+// stages are the parts of a run, by name. A command of the unit stages tests several packages at once.
 var stages = map[string]func(*tally) error{
 	"build":        build,
 	"vet":          vet,
 	"lint":         lint,
-	"unit-waiting": unitWaiting,
-	"unit-pure":    unitPure,
-	"csi":          csi,
-	"race":         race,
+	"unit-waiting": testStage("unit-waiting", 2),
+	"unit-pure":    testStage("unit-pure", 2),
+	"race":         testStage("race", 1),
+	"daemons":      testStage("daemons", atOnce),
 	"sim":          simulate,
 	"guest":        func(t *tally) error { return guest(t, nil) },
 	"guest-newer":  guestNewer,
 	"interop":      func(t *tally) error { return interop(t) },
-	"quick-unit":   quickUnit,
-	"quick-sim":    quickSim,
 }
 
 func main() {
@@ -60,7 +57,8 @@ func main() {
 	}
 	os.Setenv("GOFLAGS", buildFlags+" "+os.Getenv("GOFLAGS"))
 	names := os.Args[1:]
-	if isThorough = len(names) > 0 && names[0] == "thorough"; isThorough {
+	isAll = len(names) > 0 && names[0] == "all"
+	if isAll {
 		names = names[1:]
 	}
 	if len(names) == 0 {
@@ -69,6 +67,7 @@ func main() {
 	for _, name := range names {
 		r.named(name)
 	}
+	r.retry()
 	r.printTimes()
 	r.total.report()
 	if r.total.failed > 0 {
@@ -97,7 +96,7 @@ func build(t *tally) error {
 		}
 	}
 	for _, commit := range gotool.Releases {
-		if !gotool.HasCommit(commit) {
+		if !isAll || !gotool.HasCommit(commit) { // Only "make test-all" builds the older releases.
 			continue
 		}
 		if err := gotool.FetchModules(context.Background(), commit); err != nil {

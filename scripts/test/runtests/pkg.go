@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/urbd/urbd/scripts/lab"
 )
 
 // pkg is what one package's tests said so far.
@@ -12,15 +14,17 @@ type pkg struct {
 	output map[string]*strings.Builder // by test, "" for the package itself
 	result map[string]string           // "pass", "fail" or "skip", by test
 	order  []string
-	first  map[string]string // what tests said that failed before they passed, alone
-	slow   []string          // the tests that have taken long, each with its time
+	first  map[string]string   // what tests said that failed before they passed, alone
+	errors map[string][]string // the messages of Errorf and Fatalf in their order, by the test at the top
+	slow   []string            // the tests that have taken long, each with its time
 }
 
 // slowSeconds is the time from which a test is named beside its package's verdict. That shows where "make test" grows.
-const slowSeconds = 20
+const slowSeconds = 10
 
 func newPkg(name string) *pkg {
-	return &pkg{name: name, output: map[string]*strings.Builder{}, result: map[string]string{}, first: map[string]string{}}
+	return &pkg{name: name, output: map[string]*strings.Builder{}, result: map[string]string{}, first: map[string]string{},
+		errors: map[string][]string{}}
 }
 
 // take notes e and tells whether it was the package's last.
@@ -28,7 +32,8 @@ func (p *pkg) take(e event) (last bool) {
 	switch e.Action {
 	case "output":
 		appendTo(p.output, e.Test, e.Output)
-	case "unsteady": // of scripts/test/guesttest
+		p.noteError(e)
+	case "flaky": // of scripts/test/guesttest
 		p.first[e.Test] = e.Output
 	case "run":
 		p.order = append(p.order, e.Test)
@@ -48,6 +53,40 @@ func (p *pkg) take(e event) (last bool) {
 	return false
 }
 
+// noteError keeps an output that is a message of Errorf or Fatalf, or a further line of such a message.
+func (p *pkg) noteError(e event) {
+	test := testOf(e.Test)
+	messages := p.errors[test]
+	switch {
+	case e.OutputType == "error":
+		p.errors[test] = append(messages, e.Output)
+	case e.OutputType == "error-continue" && len(messages) > 0:
+		messages[len(messages)-1] += e.Output
+	}
+}
+
+// testOf returns the test to which a subtest belongs.
+func testOf(name string) string {
+	test, _, _ := strings.Cut(name, "/")
+	return test
+}
+
+// textWithSubtests returns all that a test and its subtests have said.
+func (p *pkg) textWithSubtests(test string) string {
+	var b strings.Builder
+	for _, name := range p.order {
+		if testOf(name) == test {
+			b.WriteString(p.text(name))
+		}
+	}
+	return b.String()
+}
+
+// isLate reports whether a test has failed only because it missed a deadline.
+func (p *pkg) isLate(test string) bool {
+	return p.result[test] == "fail" && p.crash() == "" && lab.MissedDeadline(p.errors[test], p.textWithSubtests(test))
+}
+
 // leaf tells whether no other test runs below name.
 func (p *pkg) leaf(name string) bool {
 	return !slices.ContainsFunc(p.order, func(other string) bool { return strings.HasPrefix(other, name+"/") })
@@ -56,14 +95,23 @@ func (p *pkg) leaf(name string) bool {
 // count adds the package to t after its last event, end.
 func (p *pkg) count(t *tally, stage string, end event, build map[string]*strings.Builder) {
 	passed, failed := t.passed, t.failed
+	isLate := map[string]bool{}
 	for _, name := range p.order {
+		if t.rerun != nil && name == testOf(name) && p.isLate(name) {
+			isLate[name] = true
+			t.late = append(t.late, lateTest{stage + " " + p.name + " " + name, p.textWithSubtests(name), t.rerun(p.name, name)})
+			fmt.Printf("late  %s %s: %s", p.name, name, p.errors[name][0])
+		}
+		if isLate[testOf(name)] {
+			continue
+		}
 		p.countTest(t, stage, name)
 		if text, ok := p.first[name]; ok {
-			t.doubt(stage+" "+p.name+" "+name, text)
+			t.noteFlaky(stage+" "+p.name+" "+name, text)
 		}
 	}
 	// A package can fail without a test: it does not build, TestMain gave up, it crashed.
-	if end.Action == "fail" && t.failed == failed {
+	if end.Action == "fail" && t.failed == failed && len(isLate) == 0 {
 		text := p.text("")
 		if b := build[end.FailedBuild]; b != nil {
 			text = b.String() + text

@@ -24,49 +24,39 @@ type run struct {
 
 func newRun() *run { return &run{begin: time.Now()} }
 
-// everything is "make test". Stages that wait for real time run in two lanes, as many as the
+// everything runs all stages. Stages that wait for real time run in two lanes, as many as the
 // smallest machine has cores, so that their time limits hold. Stages that only compute run
 // beside them from the start, at the lowest priority, and leave no core idle.
 //
-//	build, vet | unit-waiting, csi, race | guest ..............
-//	           |                         | interop | guest-newer | guest
-//	           | sim, unit-pure, lint .........................
+//	build | daemons, unit-waiting, race | guest ..............
+//	      |                             | interop | guest-newer | guest
+//	      | vet, lint, sim, unit-pure ..........................
 //
-// Guests have time limits, so they do not begin before race has ended: tests on this machine
-// start many processes at once.
+// Guests have time limits, so they do not begin before the tests on this machine have ended, which
+// start many processes at once. Only "make test-all" has race and guest-newer.
 func (r *run) everything() {
 	r.stage("build")
-	r.stage("vet")
 	free, freed, err := os.Pipe() // a line for each core that the stage guest may take
 	if err != nil {
 		r.total.fail("guest", err.Error())
 		return
 	}
 	defer free.Close()
-	var all, lanes sync.WaitGroup
-	for _, name := range []string{"sim", "unit-pure", "lint"} {
-		all.Go(func() { r.stage(name) })
-	}
+	var all sync.WaitGroup
+	all.Go(func() { r.inTurn("vet", "lint") })
+	all.Go(func() { r.together("sim", "unit-pure") })
 	all.Go(func() { r.count("guest", func(t *tally) error { return guest(t, free) }) })
-	hostDone := make(chan struct{})
-	lanes.Go(func() {
-		r.stage("unit-waiting")
-		r.stage("csi")
+	r.inTurn("daemons", "unit-waiting")
+	if isAll {
 		r.stage("race")
-		close(hostDone)
-		_, _ = io.WriteString(freed, strings.Repeat("\n", vm.AtOnce()-1))
-	})
-	lanes.Go(func() {
-		<-hostDone
-		r.count("interop", func(t *tally) error { return interop(t, "-guests", fmt.Sprint(max(1, vm.AtOnce()-1))) })
+	}
+	_, _ = io.WriteString(freed, strings.Repeat("\n", vm.AtOnce()-1))
+	r.count("interop", func(t *tally) error { return interop(t, "-guests", fmt.Sprint(max(1, vm.AtOnce()-1))) })
+	if isAll {
 		r.stage("guest-newer")
-	})
-	lanes.Wait()
+	}
 	_ = freed.Close() // all cores are free
 	all.Wait()
-	if !isThorough {
-		fmt.Printf("\n%d expensive tests were left to \"make long JOB=thorough\".\n", len(thoroughUnits)+len(thoroughGuests)+len(thoroughNewer))
-	}
 }
 
 // named runs a stage, or the stages that a name stands for.
@@ -74,13 +64,29 @@ func (r *run) named(name string) {
 	switch {
 	case name == "unit":
 		r.together("unit-waiting", "unit-pure")
-		r.stage("race")
-	case name == "quick":
-		r.stage("vet")
-		r.together("quick-unit", "quick-sim")
+		if isAll {
+			r.stage("race")
+		}
 	case stages[name] == nil:
-		r.total.fail(name, "no such stage; the stages are "+strings.Join(slices.Sorted(maps.Keys(stages)), ", ")+", unit and quick")
+		r.total.fail(name, "no such stage; the stages are "+strings.Join(slices.Sorted(maps.Keys(stages)), ", ")+" and unit")
 	default:
+		r.stage(name)
+	}
+}
+
+// retry gives the tests that have missed a deadline their second run, when all stages have ended.
+func (r *run) retry() {
+	if len(r.total.late) == 0 {
+		return
+	}
+	r.count("retry", func(t *tally) error {
+		t.retry(r.total.late)
+		return nil
+	})
+}
+
+func (r *run) inTurn(names ...string) {
+	for _, name := range names {
 		r.stage(name)
 	}
 }

@@ -10,37 +10,34 @@ import (
 	"strings"
 )
 
-// A digest is the sum of everything that happens in a series of fixed lives. A change that is to keep behaviour keeps
-// all of them. One that corrects a defect, or makes lives different, puts the new sums here and names the reason in its
-// message; the flag -digests tells which lives differ.
-const (
-	livesDigest    = "fc82107ded6457e0"
-	lives9Digest   = "0a9881370e3c1495"
-	clusterDigest  = "2b27e18687d9191a"
-	aimedDigest    = "b3d18fedb39130df"
-	v08Digest      = "69a9eea6082a5cb4"
-	sickDigest     = "b708b5f8d2e126e9"
-	rotDigest      = "96c598f79eead4c5"
-	kernelsDigest  = "59cbaf5228ac0732"
-	sumsDigest     = "70f4a49a675c8a3c"
-	pairSumsDigest = "058a53d4f5621b7a"
-	defaultsDigest = "fa75f6c2e2720de3"
-)
+// A series is simulations with the seeds from 1 on, always the same: what judges a change must not hang on chance.
+// "make sim" runs others. "make test" runs the short sample, and "make test-all" both.
+type series struct {
+	stage, flags string
+	short, full  sample
+	hasClaims    bool // The full sample has to come across everything that the simulator claims to test.
+}
 
-// series are the full lives that are lived, always the same: what judges a change must not hang on
-// chance. "make sim" lives others.
-var series = []struct{ stage, flags, digest string }{
-	{"sim", "-full -claims -seeds 300", livesDigest},
-	{"sim at level 124", "-full -claims -level 124 -seeds 150", lives9Digest},
-	{"sim of clusters", "-cluster -seeds 300", clusterDigest},
-	{"sim of aimed clusters", "-cluster -aimed -nodes 2-4 -seeds 60", aimedDigest},
-	{"sim of clusters with v08", "-cluster -v08 -nodes 2-4 -seeds 60", v08Digest},
-	{"sim of sick clusters", "-cluster -sick -nodes 3-5 -seeds 100", sickDigest},
-	{"sim of rotting clusters", "-cluster -rot -nodes 2-4 -seeds 80", rotDigest},
-	{"sim of clusters with checksums", "-cluster -checksums -nodes 2-4 -seeds 30", sumsDigest},
-	{"sim of pairs with checksums", "-full -level 124 -checksums -seeds 10", pairSumsDigest},
-	{"sim of clusters of kernels", "-cluster -kernels -seeds 40", kernelsDigest},
-	{"sim without options", "-defaults -seeds 100", defaultsDigest},
+// A sample is the first seeds of a series. Its digest is the sum of everything that happens in them. A change that is to keep
+// behaviour keeps all digests. One that corrects a defect, or makes the simulations different, puts the new sums here and
+// names the reason in its message; the flag -digests tells which seeds differ.
+type sample struct {
+	seeds  int
+	digest string
+}
+
+var allSeries = []series{
+	{"sim", "-full", sample{37, "e59ec505fed8079e"}, sample{300, "fc82107ded6457e0"}, true},
+	{"sim at level 124", "-full -level 124", sample{18, "33e98d00699b2f23"}, sample{150, "0a9881370e3c1495"}, true},
+	{"sim of clusters", "-cluster", sample{37, "8528f0755268b17b"}, sample{300, "2b27e18687d9191a"}, false},
+	{"sim of aimed clusters", "-cluster -aimed -nodes 2-4", sample{7, "f84c7566f5a271c9"}, sample{60, "b3d18fedb39130df"}, false},
+	{"sim of clusters with v08", "-cluster -v08 -nodes 2-4", sample{7, "155b67ebc93a0191"}, sample{60, "69a9eea6082a5cb4"}, false},
+	{"sim of sick clusters", "-cluster -sick -nodes 3-5", sample{12, "c2d91b84557aaec8"}, sample{100, "b708b5f8d2e126e9"}, false},
+	{"sim of rotting clusters", "-cluster -rot -nodes 2-4", sample{10, "a5b2f516c1aec9a7"}, sample{80, "96c598f79eead4c5"}, false},
+	{"sim of clusters with checksums", "-cluster -checksums -nodes 2-4", sample{3, "233d79f2e65fd734"}, sample{30, "70f4a49a675c8a3c"}, false},
+	{"sim of pairs with checksums", "-full -level 124 -checksums", sample{3, "26f81b731ae46ad1"}, sample{10, "058a53d4f5621b7a"}, false},
+	{"sim of clusters of kernels", "-cluster -kernels", sample{5, "f22ea5b1aba52755"}, sample{40, "59cbaf5228ac0732"}, false},
+	{"sim without options", "-defaults", sample{12, "c67b9d8a47ac4aa3"}, sample{100, "fa75f6c2e2720de3"}, false},
 }
 
 // A knownFailure is a life that fails with the message says, and whose cause has been looked into.
@@ -50,33 +47,49 @@ type knownFailure struct{ says, reason string }
 // run. None may be listed for a lost write, two writers, or disks that differ without a bit.
 var knownFailures = map[string]map[uint64]knownFailure{}
 
-// simulate lives full lives, a seed as a test. They have to come across everything that
-// full lives claim to test.
+// simulate runs the samples of this run's tier, a seed as a test, and the sweep.
 func simulate(t *tally) error {
 	var errs []error
-	for _, s := range series {
-		c := command("nice", strings.Fields("-n 19 go run ./scripts/sim -k -from 1 "+s.flags)...)
-		endsWithKnown := false
-		err := t.count(s.stage, c, func(stage string, r io.Reader) { endsWithKnown = t.readLives(stage, s.digest, r) })
-		if !endsWithKnown { // A known failure makes the simulator exit with 1 too.
-			errs = append(errs, err)
+	for _, s := range allSeries {
+		errs = append(errs, t.simulateSample("short "+s.stage, s.flags, s.short))
+		switch {
+		case isAll && s.hasClaims:
+			errs = append(errs, t.simulateSample(s.stage, s.flags+" -claims", s.full))
+		case isAll:
+			errs = append(errs, t.simulateSample(s.stage, s.flags, s.full))
 		}
 	}
 	return errors.Join(append(errs, sweep(t))...)
 }
 
+func (t *tally) simulateSample(stage, flags string, s sample) error {
+	c := command("nice", strings.Fields(fmt.Sprintf("-n 19 go run ./scripts/sim -k -from 1 -seeds %d %s", s.seeds, flags))...)
+	endsWithKnown := false
+	err := t.count(stage, c, func(stage string, r io.Reader) { endsWithKnown = t.readLives(stage, s.digest, r) })
+	if endsWithKnown { // A known failure makes the simulator exit with 1 too.
+		return nil
+	}
+	return err
+}
+
+// The sweep is a test that takes a flag, so the stage sim runs it, and not the stage of its package.
+const (
+	sweepPackage = "replication/sim"
+	sweepTest    = "TestSweep"
+)
+
 // sweepCases is the share of the sweep's single faults that is played. It is a number and not a time, so that a busy
 // machine checks no less. "make long JOB=sweep FAULTS=1" plays them all.
 func sweepCases() string {
-	if isThorough {
+	if isAll {
 		return "4000"
 	}
-	return "1000"
+	return "300"
 }
 
 func sweep(t *tally) error {
 	return t.goTest("sweep", lowPriority("go", "test", "-json", "-vet=off", "-count=1", "-timeout", hungLowPriority,
-		"-run", "^TestSweep$", "./replication/sim", "-sweep.cases", sweepCases()))
+		"-run", pattern(sweepTest, ""), "./"+sweepPackage, "-sweep.cases", sweepCases()))
 }
 
 // readLives counts what the simulator says: "seed N FAILED: ...", "never hit: ...", and in

@@ -6,6 +6,8 @@ import (
 	"testing"
 )
 
+const livesDigest = "fc82107ded6457e0"
+
 func TestReadLives(t *testing.T) {
 	var got tally
 	got.readLives("sim", livesDigest, strings.NewReader(`seed 17 FAILED: node 0: bits are left

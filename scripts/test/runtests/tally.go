@@ -19,6 +19,7 @@ type event struct {
 	Test        string
 	Elapsed     float64 // seconds
 	Output      string
+	OutputType  string // "error" and "error-continue" are what Errorf and Fatalf say.
 	FailedBuild string
 }
 
@@ -27,8 +28,13 @@ type tally struct {
 	passed, failed, skipped int
 	failures                []string
 	warnings                []string
-	unsteady                []string      // with what they said when they failed
+	flaky                   []string      // with what they said when they failed
 	cpu                     time.Duration // of its commands, and of the processes that those waited for
+
+	// rerun returns the command that runs one test of a package. Where it is set, a test that has missed a deadline is not
+	// counted, and is added to late.
+	rerun func(pkg, test string) *exec.Cmd
+	late  []lateTest
 }
 
 // spent notes the CPU time of a command that has ended.
@@ -49,16 +55,17 @@ func (t *tally) warn(text string) {
 	fmt.Printf("!!! %s\n", text)
 }
 
-// doubt notes what failed and passed when it ran again, alone.
-func (t *tally) doubt(name, text string) {
-	t.unsteady = append(t.unsteady, fmt.Sprintf("%s failed, and passed when it ran again, alone. It said:\n%s", name, strings.TrimRight(text, "\n")))
+// noteFlaky notes what failed and passed when it ran again, alone.
+func (t *tally) noteFlaky(name, text string) {
+	t.flaky = append(t.flaky, fmt.Sprintf("%s failed, and passed when it ran again, alone. It said:\n%s", name, strings.TrimRight(text, "\n")))
 }
 
 // add takes over what another one counted.
 func (t *tally) add(o *tally) {
 	t.passed, t.failed, t.skipped = t.passed+o.passed, t.failed+o.failed, t.skipped+o.skipped
 	t.failures, t.warnings = append(t.failures, o.failures...), append(t.warnings, o.warnings...)
-	t.unsteady = append(t.unsteady, o.unsteady...)
+	t.flaky = append(t.flaky, o.flaky...)
+	t.late = append(t.late, o.late...)
 	t.cpu += o.cpu
 }
 
@@ -67,8 +74,8 @@ func (t *tally) report() {
 	for _, w := range t.warnings {
 		fmt.Printf("!!! %s\n", w)
 	}
-	for _, u := range t.unsteady {
-		fmt.Printf("!!! UNSTEADY: %s\n", u)
+	for _, u := range t.flaky {
+		fmt.Printf("!!! FLAKY: %s\n", u)
 	}
 	for _, f := range t.failures {
 		fmt.Printf("failed: %s\n", f)
@@ -76,8 +83,8 @@ func (t *tally) report() {
 	if t.skipped > 0 {
 		fmt.Printf("%d skipped, each said why\n", t.skipped)
 	}
-	if n := len(t.unsteady); n > 0 {
-		fmt.Printf("%d UNSTEADY, see above: to be mended like any defect\n", n)
+	if n := len(t.flaky); n > 0 {
+		fmt.Printf("%d FLAKY, see above: to be fixed like any defect\n", n)
 	}
 	fmt.Printf("%d passed, %d failed\n", t.passed, t.failed)
 }
@@ -93,10 +100,11 @@ func (t *tally) count(stage string, c *exec.Cmd, read func(stage string, r io.Re
 	if err := c.Start(); err != nil {
 		return err
 	}
-	before := t.failed
+	before := t.failed + len(t.late)
 	read(stage, out)
 	err = c.Wait()
-	if t.spent(c); err != nil && t.failed == before {
+	t.spent(c)
+	if err != nil && t.failed+len(t.late) == before {
 		return fmt.Errorf("%s: %w, though nothing failed that was counted", stage, err)
 	}
 	return nil

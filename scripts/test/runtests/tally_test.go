@@ -58,14 +58,14 @@ func TestRead(t *testing.T) {
 }
 
 // A test with subtests is not counted itself, but it is the one that runs again.
-func TestUnsteadyTestWithSubtests(t *testing.T) {
+func TestFlakyTestWithSubtests(t *testing.T) {
 	var got tally
-	got.read("guest", strings.NewReader(`{"Action":"unsteady","Package":"p","Test":"TestA","Output":"too late"}
+	got.read("guest", strings.NewReader(`{"Action":"flaky","Package":"p","Test":"TestA","Output":"too late"}
 {"Action":"pass","Package":"p","Test":"TestA/one"}
 {"Action":"pass","Package":"p","Test":"TestA"}
 {"Action":"pass","Package":"p"}
 `))
-	if got.passed != 1 || len(got.unsteady) != 1 || !strings.Contains(got.unsteady[0], "too late") {
-		t.Errorf("%d passed, and these are unsteady: %q", got.passed, got.unsteady)
+	if got.passed != 1 || len(got.flaky) != 1 || !strings.Contains(got.flaky[0], "too late") {
+		t.Errorf("%d passed, and these are flaky: %q", got.passed, got.flaky)
 	}
 }

@@ -26,6 +26,7 @@ func (s site) expectFile(t testing.TB, want string) *servicelab.Machine {
 	return holder
 }
 
+//urbd:short
 func TestSnapshotAndRollback(t *testing.T) {
 	s := newSite(t, lab.Options{DiskMB: 16})
 	alpha, beta, gamma := s.alpha, s.beta, s.gamma

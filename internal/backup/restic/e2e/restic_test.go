@@ -22,6 +22,7 @@ func recipe(t *testing.T) string {
 	return text
 }
 
+//urbd:short
 func TestLifeOfARepository(t *testing.T) {
 	s := newSite(t)
 	s.write(0, noise(1, 5*mib))

@@ -36,6 +36,8 @@ func TestKill_SecondaryThenBoth(t *testing.T) {
 
 // The Primary's daemon dies under a mounted file system that is being written: the
 // device stays, the next daemon serves it, and no request is lost.
+//
+//urbd:short
 func TestKill_PrimaryUnderFileSystem(t *testing.T) {
 	c := newPair(t, resource{modules: []string{"ext4"}, disk: briskResync})
 	c.a.adm("primary", "r0")

@@ -17,7 +17,8 @@
 // new, attach and connect; "A:C verify" is about A's peer C; "client C" is an option: C is meant
 // to have no disk. Tags:
 //
-//	quick              also in make test
+//	quick              also in make test-all
+//	short              also in make test
 //	kk, ku, uk, uu     only these pairs; the first of them says what is right
 //	9                  also beside kernel DRBD 9, which then says what is right
 //	only9              beside DRBD 9, and not beside 8.4

@@ -110,6 +110,7 @@ func (l *ledger) path() []string {
 	return slices.Compact(slices.Clone(l.holders))
 }
 
+//urbd:short
 func TestLedger(t *testing.T) {
 	for name, c := range map[string]struct {
 		story   func(l *ledger, old, next *term, image []byte)

@@ -163,6 +163,7 @@ func (s *site) awaitEndsTold() {
 	})
 }
 
+//urbd:short
 func TestJudgeOfNews(t *testing.T) {
 	at := func(seconds int64) time.Time { return time.Unix(1000+seconds, 0) }
 	full := &trouble{sort: badFolder, names: []string{"beta"}, kinds: []string{"votes-unwritable"}, began: at(10), healed: at(20)}

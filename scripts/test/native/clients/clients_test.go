@@ -25,6 +25,8 @@ exit 5
 
 // A daemon is replaced under clients that notice nothing: by a restart, by an upgrade, and
 // by one that fails.
+//
+//urbd:short
 func TestReplaced(t *testing.T) {
 	c := native.New(t, native.Options{})
 	a, b := c.Nodes[0], c.Nodes[1]

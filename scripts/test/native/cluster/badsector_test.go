@@ -103,6 +103,7 @@ var layoutsOfTwo = map[string]func(*testing.T, native.Options) *native.Cluster{
 	},
 }
 
+//urbd:short
 func TestBadSector_OfAnApplicationsRead(t *testing.T) {
 	for name, layout := range layoutsOfTwo {
 		t.Run(name, func(t *testing.T) {

@@ -93,6 +93,8 @@ func TestResync(t *testing.T) {
 
 // The Primary crashes under load. Its peers, which may have got different amounts, become equal;
 // one goes on, the other follows, and so does the old Primary when it is back.
+//
+//urbd:short
 func TestResyncAfterPrimaryCrash(t *testing.T) {
 	c := three(t, native.Options{})
 	a, b, d := c.Nodes[0], c.Nodes[1], c.Nodes[2]

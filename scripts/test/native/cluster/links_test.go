@@ -80,6 +80,8 @@ func TestPeerLost(t *testing.T) {
 
 // A Primary that is cut off from the other two lets its writes wait, or has them fail. The others
 // go on, and it follows them when it is back.
+//
+//urbd:short
 func TestQuorum(t *testing.T) {
 	for _, policy := range []string{"suspend-io", "io-error"} {
 		t.Run(policy, func(t *testing.T) {

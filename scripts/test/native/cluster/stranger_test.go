@@ -39,6 +39,8 @@ func awaitRemembered(t *testing.T, c *native.Cluster) {
 }
 
 // beta's machine plays a stranger, a successor and the retired node in turn. They differ only in their keys.
+//
+//urbd:short
 func TestStrangerIsRefused(t *testing.T) {
 	for name, net := range map[string]string{"no secret": "", "secret": checkedSecret} {
 		t.Run(name, func(t *testing.T) {

@@ -67,6 +67,7 @@ func expectMisses(t *testing.T, what string, got, want int) {
 
 const current = "UpToDate"
 
+//urbd:short
 func TestJudge_LostWrites(t *testing.T) {
 	c := paperCluster(setup{disks: 3})
 	s := c.startOn(0, current, current, current)
@@ -89,6 +90,7 @@ func TestJudge_LostWrites(t *testing.T) {
 	expectMisses(t, "a write that failed, over its successor's", c.misses(nil, failed), 1)
 }
 
+//urbd:short
 func TestJudge_TornBlock(t *testing.T) {
 	c := paperCluster(setup{disks: 3})
 	data := c.wrote(c.startOn(0, current, current, current), true)
@@ -99,6 +101,7 @@ func TestJudge_TornBlock(t *testing.T) {
 	}
 }
 
+//urbd:short
 func TestJudge_TwoWriters(t *testing.T) {
 	c := paperCluster(setup{disks: 3})
 	first := c.startOn(0, current, current, current)
@@ -114,6 +117,7 @@ func TestJudge_TwoWriters(t *testing.T) {
 	}
 }
 
+//urbd:short
 func TestJudge_StaleRead(t *testing.T) {
 	c := paperCluster(setup{disks: 3})
 	first := c.startOn(0, current, current, current)
@@ -124,6 +128,7 @@ func TestJudge_StaleRead(t *testing.T) {
 	expectMisses(t, "its successor", c.misses(second, old), 1)
 }
 
+//urbd:short
 func TestJudge_LostCaches(t *testing.T) {
 	c := paperCluster(setup{disks: 2, diskless: 1})
 	s := c.startOn(2, current, current, "Diskless")
@@ -143,6 +148,7 @@ func TestJudge_LostCaches(t *testing.T) {
 	expectMisses(t, "a flush fails after a power cut", steps(c.ledger.losePower, failedFlush), 0)
 }
 
+//urbd:short
 func TestJudge_Differences(t *testing.T) {
 	const dataBlocks = 100
 	one, other := filledWith(1), filledWith(2)
