@@ -162,10 +162,10 @@ func (n *Connection) answersLooks() bool { return n.peerIsUrbd() && !n.onlyCarri
 
 // answersQuestions reports whether the peer can be asked about a block in doubt, and says of a copy that it offers whether
 // its disk is as it was when the disks parted; see disk_doubt.go.
-func (n *Connection) answersQuestions() bool { return n.answersLooks() && n.release >= release.Level06 }
+func (n *Connection) answersQuestions() bool { return n.answersLooks() }
 
 // zeroesRoom reports whether the peer knows wire.DDSFIfZeroed; see size_zeroes.go.
-func (n *Connection) zeroesRoom() bool { return n.peerIsUrbd() && n.release >= release.Level06 }
+func (n *Connection) zeroesRoom() bool { return n.peerIsUrbd() }
 
 // TradesNotes reports whether P_NOTE passes between us and a peer. A witness has no part in that, because notes tell of a site's affairs.
 func (c *Core) TradesNotes(node uint8) bool {

@@ -1,34 +1,31 @@
 package main
 
 import (
-	"context"
 	"os"
 	"os/exec"
 	"testing"
 	"time"
-
-	"google.golang.org/grpc/codes"
 
 	"github.com/urbd/urbd/internal/health"
 	"github.com/urbd/urbd/scripts/gotool"
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-// release05 returns a folder with the programs and the driver of 0.5. The driver gets the libraries of this tree, because the
+// lastRelease returns a folder with the programs and the driver of the last release. The driver gets the libraries of this tree, because the
 // test has no network to fetch others.
-func release05(t *testing.T) string {
-	dir := native.Release(t, gotool.Release05)
+func lastRelease(t *testing.T) string {
+	dir := native.Release(t, gotool.Upgradable[0])
 	const build = `git archive "$1" | tar -x -C "$2"; cp cmd/urbd-csi/go.{mod,sum} "$2/cmd/urbd-csi"; go build -C "$2/cmd/urbd-csi" -trimpath -o "$3/" .`
-	if text, err := exec.CommandContext(t.Context(), "bash", "-eo", "pipefail", "-c", build, "bash", gotool.Release05, t.TempDir(), dir).CombinedOutput(); err != nil {
-		t.Fatalf("the driver of 0.5: %v\n%s", err, text)
+	if text, err := exec.CommandContext(t.Context(), "bash", "-eo", "pipefail", "-c", build, "bash", gotool.Upgradable[0], t.TempDir(), dir).CombinedOutput(); err != nil {
+		t.Fatalf("the driver of the last release: %v\n%s", err, text)
 	}
 	return dir
 }
 
-// The chart replaces controllers, agents and daemons in no fixed order. The controller of 0.5 needs an API server, and is left out.
-func TestLongUpgradeFrom05(t *testing.T) {
+// The chart replaces controllers, agents and daemons in no fixed order. The old controller needs an API server, and is left out.
+func TestLongUpgrade(t *testing.T) {
 	needLong(t)
-	released := release05(t)
+	released := lastRelease(t)
 	s := newSiteOf(t, released, time.Hour)
 	alpha, beta, gamma := s.nodes[0], s.nodes[1], s.nodes[2]
 	upgradeAgent := func(n *siteNode) {
@@ -42,7 +39,7 @@ func TestLongUpgradeFrom05(t *testing.T) {
 		n.AwaitTakeOver()
 	}
 
-	t.Log("The urbdadm of 0.5 makes two volumes.")
+	t.Log("The urbdadm of the last release makes two volumes.")
 	path := os.Getenv("PATH")
 	t.Setenv("PATH", released+":"+path)
 	old, raw := s.newClaim("old", "ext4", 16*mib).create(), s.newClaim("raw", "", 4*mib).create()
@@ -50,10 +47,8 @@ func TestLongUpgradeFrom05(t *testing.T) {
 	old.startPod(alpha)
 	old.write(alpha, "first")
 
-	t.Log("The controller is first. A new claim waits for agents that can zero its disks.")
-	late := s.newClaim("late", "", 4*mib)
-	_, err := s.CreateVolume(context.WithValue(t.Context(), onlyOnce{}, true), late.request)
-	expectCode(t, err, codes.Unavailable)
+	t.Log("The controller is first, and makes a claim through the old agents.")
+	late := s.newClaim("late", "", 4*mib).create()
 
 	t.Log("One node has only the new agent, one only the new daemon, and one neither.")
 	upgradeAgent(alpha)
@@ -72,7 +67,6 @@ func TestLongUpgradeFrom05(t *testing.T) {
 	upgradeAgent(beta)
 	upgradeAgent(gamma)
 	upgradeDaemon(gamma)
-	late.create()
 	s.awaitHealth(health.OK)
 	late.delete()
 	for c, text := range map[*claim]string{old: "second", raw: "third"} {

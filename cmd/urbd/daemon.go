@@ -18,7 +18,6 @@ import (
 	"github.com/urbd/urbd/internal/folders"
 	"github.com/urbd/urbd/internal/health/logbook"
 	"github.com/urbd/urbd/internal/health/machine"
-	"github.com/urbd/urbd/internal/release"
 )
 
 // daemon is the process; it serves until a signal, or until a successor is there.
@@ -136,9 +135,6 @@ func (d *daemon) serve(ctx context.Context, from *predecessor, failed *successor
 	probes.retire()
 	heir := door.close()
 	if heir != nil {
-		if heir.hello.Level < release.Level06 {
-			n.ExpectSuccessorWithoutKey()
-		}
 		n.ExpectSuccessor()
 		heir.giveTurns(n)
 	}

@@ -47,18 +47,10 @@ type hello struct {
 	Version string
 	Level   release.Level
 	Err     string `json:",omitempty"`
-	helloOf05
-}
-
-// helloOf05 is for release 0.5 only. Its daemon hands over in full only to a successor that says all this, and its own
-// successor is known by Encrypts.
-type helloOf05 struct {
-	Formats                []int
-	Votes, Encrypts, Turns bool
 }
 
 func ownHello() hello {
-	return hello{Version: version, Level: release.Current, Formats: []int{1}, Votes: true, Encrypts: true, Turns: true}
+	return hello{Version: version, Level: release.Current}
 }
 
 // word tells the successor what it may take over: the resources of a turn, or without any, all the rest.
@@ -126,7 +118,6 @@ func (s *successor) fits() error {
 	if s.hello.Err != "" {
 		return errors.New(s.hello.Err)
 	}
-	s.hello.Level = release.Of(s.hello.Level, s.hello.Encrypts)
 	return release.Accept("the successor", s.hello.Level)
 }
 

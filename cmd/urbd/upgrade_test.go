@@ -47,8 +47,8 @@ func play(kind string) {
 		_ = p.say(hello{Version: "next", Level: release.Newest + 1})
 	case "cannot":
 		_ = p.say(done{Err: "it has no legs"})
-	case "is 0.4":
-		_, _ = p.conn.WriteString(`{"Version":"0.4","Formats":[1],"Port":true,"Namespaces":true,"TwoPrimaries":true,"Votes":true}` + "\n")
+	case "is 0.5":
+		_, _ = p.conn.WriteString(`{"Version":"0.5","Formats":[1],"Votes":true,"Encrypts":true,"Turns":true}` + "\n")
 	case "dies", "fails", "serves":
 		_ = p.say(is)
 		var word struct{}
@@ -74,8 +74,8 @@ func testDaemon(t *testing.T) *daemon {
 func TestUnfitSuccessors(t *testing.T) {
 	for kind, want := range map[string]string{
 		"talks nonsense": "it is not urbd",
-		"too new":        "the successor runs urbd 0.8",
-		"is 0.4":         "the successor runs urbd 0.4 or older",
+		"too new":        "the successor runs urbd with protocol level 9",
+		"is 0.5":         "the successor runs urbd 0.5 or older",
 		"cannot":         "it has no legs",
 		"is silent":      "exit status 3",
 	} {

@@ -13,7 +13,7 @@ import (
 var ErrBusy = errors.New("the daemon is busy with another change. Repeat the command")
 
 // PrepareRoom has a disk that has grown begin to zero its new room, or with keepData offer that room as it is. The volume
-// keeps its size. The daemon must have release.Level06, because an older one would resize the volume.
+// keeps its size.
 func PrepareRoom(minor uint32, keepData bool) error {
 	daemon, err := netlink.Dial()
 	if err != nil {

@@ -51,8 +51,8 @@ func TestLoadFactsGoesByTheLevel(t *testing.T) {
 		want  release.Level // TooOld stands for a refusal.
 	}{
 		"0.2":          {nil, release.TooOld},
-		"0.4":          {&genl.ResourceFacts{Examined: true, KeepsHistory: true}, release.TooOld},
-		"0.5":          {&genl.ResourceFacts{Examined: true, KeepsHistory: true, Encrypts: true}, release.Level05},
+		"0.5":          {&genl.ResourceFacts{MayPromote: true}, release.TooOld},
+		"0.6":          {&genl.ResourceFacts{Level: 6}, release.Level06},
 		"this release": {genl.ResourceFacts{}.WithLevel(), release.Current},
 		"the next one": {&genl.ResourceFacts{Level: release.Newest}, release.Newest},
 		"a later one":  {&genl.ResourceFacts{Level: release.Newest + 1}, release.TooOld},

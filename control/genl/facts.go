@@ -56,22 +56,17 @@ type ResourceFacts struct {
 	RemovedBy      string `nla:"70,removed_by,max=512"`
 	RemovedCallers string `nla:"71,removed_callers,max=512"`
 
-	// For release 0.5 only: its tools go by these three, and its daemon is known by the last.
-	Examined     bool `nla:"1,examined"`
-	KeepsHistory bool `nla:"8,keeps_history"`
-	Encrypts     bool `nla:"32,encrypts"`
+	// The numbers 1, 8 and 32 must not be used again, because release 0.6 sends them.
 }
 
 // WithLevel returns the facts as this daemon sends them.
 func (f ResourceFacts) WithLevel() *ResourceFacts {
 	f.Level = release.Current
-	f.Examined, f.KeepsHistory, f.Encrypts = true, true, true
 	return &f
 }
 
-// AcceptLevel completes the Level of facts that a daemon has sent, and returns a *release.Refusal if it is too far away.
+// AcceptLevel returns a *release.Refusal if the level of the daemon that has sent the facts is too far away.
 func (f *ResourceFacts) AcceptLevel() error {
-	f.Level = release.Of(f.Level, f.Encrypts)
 	return release.Accept("the daemon", f.Level)
 }
 
@@ -201,7 +196,7 @@ type ConnectionFacts struct {
 	// there, and empty if the peer has not told.
 	ServiceNote string `nla:"41,service_note,max=3900"`
 
-	// TellsOfVote says that the peer is connected, and has told the next three fields. Kernel DRBD and 0.5 do not.
+	// TellsOfVote says that the peer is connected, and has told the next three fields. Kernel DRBD does not.
 	TellsOfVote     bool   `nla:"56,tells_of_vote"`
 	Reaches         uint32 `nla:"57,reaches"`           // A bit for the node-id of each node that the peer is connected to.
 	CannotStoreVote bool   `nla:"58,cannot_store_vote"` // The peer's folder would not take a vote now.

@@ -20,7 +20,7 @@ type Event struct {
 // Join subscribes to events. It needs CAP_NET_ADMIN.
 func (c *Client) Join() error { return c.sock.join(genl.Group) }
 
-// JoinHints subscribes to genl.CmdHint, which Receive returns as an event without a number. Release 0.5 sends none.
+// JoinHints subscribes to genl.CmdHint, which Receive returns as an event without a number.
 func (c *Client) JoinHints() error { return c.sock.join(genl.HintGroup) }
 
 // Receive returns the next event and waits for it, at most for timeout if that is

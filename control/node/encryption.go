@@ -68,7 +68,7 @@ func (r *resource) addSecretFacts(out *control.Resource, s *replication.Status) 
 		f.TakesAnybody = secret == "" && !c.Net.TLS && !isRemembered
 		f.IsAccepted = r.knownPeers.IsAccepted(c.PeerNodeID)
 		f.IsKernel = slices.ContainsFunc(s.Conns, func(k replication.ConnStatus) bool {
-			return uint32(k.Peer) == c.PeerNodeID && k.State == state.Connected && k.Release < release.Level05
+			return uint32(k.Peer) == c.PeerNodeID && k.State == state.Connected && k.Release < release.Oldest
 		})
 	}
 }

@@ -18,7 +18,7 @@ func (r *resource) record() journal.Record {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	role := r.journalledRole()
-	k := journal.Record{BootID: procfs.BootID(), Name: r.name(), Opts: r.opts, Suspend: r.suspended, Votes: r.n.keepsVotes(), TellsUnset: true, KnowsPeers: true,
+	k := journal.Record{BootID: procfs.BootID(), Name: r.name(), Opts: r.opts, Suspend: r.suspended, Votes: r.n.keepsVotes(), KnowsPeers: true,
 		Primary: role.primary(), Opened: role == openedPrimary, Forced: role == forcedSecondary, Staleness: uint8(r.staleness)}
 	for _, v := range r.volumes {
 		x := journal.Volume{Number: v.number, Minor: v.minor, Conf: v.conf, Disk: v.disk, Tag: v.tag, Exposed: v.exposed,
@@ -35,7 +35,7 @@ func (r *resource) record() journal.Record {
 }
 
 // record returns a copy of what the journal keeps of a connection. The paths of an encrypted connection go
-// into fields of their own, where release 0.5 expects them.
+// into fields of their own, where release 0.6 expects them.
 func (c *connection) record() journal.Connection {
 	k := journal.Connection{Peer: c.peer, Net: c.net, Paths: slices.Clone(c.paths), PDs: maps.Clone(c.peerDeviceConfs), Connect: c.wanted, Absent: c.absentAt, AnySecret: c.anySecret}
 	if c.net.TLS {

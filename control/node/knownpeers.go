@@ -4,17 +4,13 @@ import (
 	"cmp"
 	"context"
 	"crypto/ed25519"
-	"errors"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/internal/health/logbook"
 	"github.com/urbd/urbd/internal/health/machine"
-	"github.com/urbd/urbd/internal/jsonform"
 	"github.com/urbd/urbd/internal/ondisk/knownpeers"
-	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/internal/stored"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
@@ -42,9 +38,8 @@ func markOfKeyError(err error) logbook.Mark {
 }
 
 func (r *resource) openKnownPeers() {
-	hasRunBefore := r.n.knownDisks != nil && len(r.n.knownDisks.Minors(r.name())) > 0
 	var err error
-	if r.knownPeers, err = knownpeers.Open(r.home, hasRunBefore); err != nil {
+	if r.knownPeers, err = knownpeers.Open(r.home); err != nil {
 		r.log.Warn().EmbedObject(markOfDamage(err)).Err(err).Msg("the keys of the peers are not known, so each peer is refused until 'urbdadm accept-peer' is run for it")
 	}
 }
@@ -154,65 +149,4 @@ func (r *resource) dropKeys(nodeIDs uint32, drop func(nodeIDs uint32)) control.R
 		res.Info = []string{"This holds only until the daemon ends: " + err.Error() + ". Make " + r.n.cfg.VarLib + " writable, with room to spare."}
 	}
 	return res
-}
-
-// A keyNote asks a peer to forget the sender's key, or says that this is done. It comes over a connection on which that key
-// has been proved.
-type keyNote struct {
-	IsAnswer bool `json:"is_answer,omitempty"`
-}
-
-// ExpectSuccessorWithoutKey is called before the daemon hands over to a release that has no keys. The peers would refuse that
-// daemon. And when this release comes back, it must not refuse peers that have gone back meanwhile.
-func (n *Node) ExpectSuccessorWithoutKey() {
-	var all sync.WaitGroup
-	for _, r := range n.resourceList() {
-		all.Go(func() {
-			r.forgetKeys(r.knownPeers.NodeIDs())
-			r.askToBeForgotten()
-		})
-	}
-	all.Wait()
-}
-
-func (r *resource) askToBeForgotten() {
-	var awaited uint32
-	conns := r.status().Conns
-	ctx, cancel := context.WithTimeout(r.life, 2*restPatience)
-	defer cancel()
-	for i := range conns {
-		c := &conns[i]
-		mayKnowUs := c.State == state.Connected && c.Release >= release.Level06 && r.witnessLink(uint32(c.Peer)) == nil
-		if mayKnowUs && r.sendNote(ctx, c.Peer, topicKey, keyNote{}) == nil {
-			awaited |= 1 << c.Peer
-		}
-	}
-	for awaited != 0 && ctx.Err() == nil {
-		select {
-		case peer := <-r.forgottenBy:
-			awaited &^= 1 << peer
-		case <-ctx.Done():
-		}
-	}
-	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		r.log.Warn().Msg("a peer has not said that it accepts this node without its key: if it refuses the node, run 'urbdadm health' there")
-	}
-}
-
-// onKeyNote runs on the engine's thread.
-func (r *resource) onKeyNote(from uint8, text []byte) {
-	var note keyNote
-	switch {
-	case jsonform.Unmarshal(text, &note) != nil:
-	case note.IsAnswer:
-		select {
-		case r.forgottenBy <- from:
-		default: // Nobody has asked so often.
-		}
-	default:
-		go r.spawn(func() { // spawn takes a lock.
-			r.forgetKeys(1 << from)
-			_ = r.sendNote(r.life, from, topicKey, keyNote{IsAnswer: true}) // The peer does not wait for long.
-		})
-	}
 }

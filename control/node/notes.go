@@ -25,7 +25,7 @@ const (
 	topicRestore   topic = 3 // An unfinished.Note.
 	topicService   topic = 4 // The note of a promoter.
 	topicVote      topic = 5 // A voteNote.
-	topicKey       topic = 7 // A keyNote. The number before it is engine.TopicOpening.
+	// Number 6 is engine.TopicOpening. Release 0.6 takes number 7 for a request to forget the key of the sender.
 )
 
 // sendNote sends a note to a peer.
@@ -49,8 +49,6 @@ func (r *resource) onNote(from uint8, note []byte) {
 		r.onServiceNote(from, text)
 	case topicVote:
 		r.onVoteNote(from, text)
-	case topicKey:
-		r.onKeyNote(from, text)
 	case topicScrub:
 		var n scrub.Note
 		if jsonform.Unmarshal(text, &n) == nil {

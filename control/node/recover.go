@@ -42,10 +42,6 @@ func (n *Node) loadRecords(records []journal.Record) (all []*resource) {
 		}
 		r := n.newResource(k.Name)
 		r.load(k)
-		if !k.KnowsPeers {
-			r.knownPeers.FollowOlderRelease()
-			r.storeKnownPeersSoon()
-		}
 		r.noCrashSuspected = !n.cfg.Crashed
 		r.isUnseen.Store(true)
 		r.claimChanges()

@@ -70,8 +70,7 @@ type resource struct {
 	restores     *unfinished.Keeper
 	removal      removal
 
-	knownPeers  *knownpeers.Book
-	forgottenBy chan uint8 // The peers that have answered a keyNote.
+	knownPeers *knownpeers.Book
 
 	mu               sync.Mutex // It guards the fields from here to accessChanged.
 	opts             control.ResourceOpts
@@ -163,7 +162,6 @@ func (n *Node) newResource(name string) *resource {
 	r.loadVerifies()
 	r.loadRemoval()
 	r.openKnownPeers()
-	r.forgottenBy = make(chan uint8, maxNodes)
 	r.scrubs = scrub.NewKeeper(scrubbedResource{r}, r.home, n.learningTurn, r.log)
 	r.spawn(func() { r.scrubs.Run(r.life) })
 	r.rescued = rescued.NewSaver(r.life, r.home, r.log)

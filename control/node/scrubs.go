@@ -12,7 +12,6 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/jsonform"
-	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/internal/scrub"
 	"github.com/urbd/urbd/internal/scrub/mend"
 	"github.com/urbd/urbd/internal/scrub/scrubbed"
@@ -136,7 +135,6 @@ func (x scrubbedResource) View() scrub.View {
 		if c.State == state.Connected {
 			v.Connected |= 1 << c.Peer
 			v.Able |= bit(c.AnswersLooks) << c.Peer
-			v.Older |= bit(c.Release < release.Level06) << c.Peer
 			v.Primaries |= bit(c.Role == state.Primary) << c.Peer
 		}
 	}

@@ -29,7 +29,7 @@ type voteNote struct {
 
 type voteNotes struct {
 	mu               sync.Mutex
-	reaches, readers uint32 // The connected peers, and those of them whose release knows the note.
+	reaches, readers uint32 // The connected peers, and those of them that run urbd.
 	isDue, isSending bool
 	heard            [maxNodes]*voteNote
 }
@@ -40,7 +40,7 @@ func (r *resource) followReach(s *replication.Status, mayHaveMissed bool) {
 	for i := range s.Conns {
 		if c := &s.Conns[i]; c.State == state.Connected {
 			reaches |= 1 << c.Peer
-			readers |= bit(c.Release >= release.Level06) << c.Peer
+			readers |= bit(c.Release >= release.Oldest) << c.Peer
 		}
 	}
 	v := &r.voteNotes
@@ -122,8 +122,8 @@ func (r *resource) witnessLink(peer uint32) *link.Link {
 	return nil
 }
 
-// addVoteNote adds what a connected peer has told of its vote. level is that of the peer, which may have come back with a
-// release that tells nothing.
+// addVoteNote adds what a connected peer has told of its vote. level is that of the peer, which may have come back with
+// kernel DRBD.
 func (r *resource) addVoteNote(c *control.Connection, level release.Level) {
 	if c.Info.State != genl.Connected {
 		return
@@ -138,7 +138,7 @@ func (r *resource) addVoteNote(c *control.Connection, level release.Level) {
 	}
 	r.voteNotes.mu.Lock()
 	defer r.voteNotes.mu.Unlock()
-	if note := r.voteNotes.heard[c.PeerNodeID%maxNodes]; note != nil && level >= release.Level06 {
+	if note := r.voteNotes.heard[c.PeerNodeID%maxNodes]; note != nil && level >= release.Oldest {
 		f.TellsOfVote, f.Reaches, f.CannotStoreVote, f.HostsWitness = true, note.Reaches, note.CannotStore, note.HostsWitness
 	}
 }

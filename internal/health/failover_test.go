@@ -18,7 +18,7 @@ func TestVotesCountOnlyIfTheyCouldBeUsed(t *testing.T) {
 		says   string
 	}{
 		{"all is well", func(scene) {}, "", "keeps it if any one peer is lost"},
-		{"the peers have 0.5", func(s scene) { s.beta.Facts, s.gamma.Facts = genl.ConnectionFacts{}, genl.ConnectionFacts{} }, "", "keeps it if"},
+		{"the peers tell nothing of their votes", func(s scene) { s.beta.Facts, s.gamma.Facts = genl.ConnectionFacts{}, genl.ConnectionFacts{} }, "", "keeps it if"},
 		{"beta misses gamma", func(s scene) { s.beta.Facts.Reaches = notGamma }, "this node", "Run on beta: urbdadm health r0"},
 		{"gamma misses beta", func(s scene) { s.gamma.Facts.Reaches = notBeta }, "this node", "beta and gamma do not reach each other"},
 		{"gamma cannot store", func(s scene) { s.gamma.Facts.CannotStoreVote = true }, "this node, beta", "Make the folder of the witness writable"},

@@ -54,7 +54,7 @@ var remedies = map[state.Cause]remedy{
 	state.CauseIntegrityAlgDiffers: sameNetSection,
 	state.CauseVerifyAlgDiffers:    sameNetSection,
 	state.CauseCsumsAlgDiffers:     sameNetSection,
-	state.CausePeerInClear:         {"PEER needs urbd 0.5 or later, and no 'tls no'. If it is to stay as it is, write 'require-encryption no' on this node.", adjustBoth},
+	state.CausePeerInClear:         {"PEER needs urbd, and no 'tls no'. If it is to stay as it is, write 'require-encryption no' on this node.", adjustBoth},
 	state.CauseTLSHandshake:        {"Both nodes need 'tls yes', and in tlshd.conf a certificate with their host name that the other trusts.", []string{"HERE urbdadm doctor RESOURCE", "PEER urbdadm doctor RESOURCE"}},
 	state.CauseAuthentication:      {"Make shared-secret and cram-hmac-alg the same on both nodes.", adjustBoth},
 	state.CauseStranger:            {"Another machine may have the address of PEER. Go on only if you have made sure that it is PEER: this node's file of keys is damaged, or you have replaced PEER, emptied its /var/lib/urbd, or given it kernel DRBD, urbd 0.5 or 'tls no'.", []string{"HERE urbdadm accept-peer RESOURCE:PEER"}},

@@ -9,7 +9,7 @@ func (j *judge) removedNodes() {
 	name := j.r.Name
 	if callers := j.r.Facts.RemovedCallers; callers != "" {
 		f := Finding{Kind: RemovedNode, Level: Warning, Reason: fmt.Sprintf("%s, which 'urbdadm apply' has removed, still ran %s within the last minute.", callers, name),
-			Doing: "The daemon tells a removed node that it has left. With urbd 0.6 or later, that node then runs no service and sends no backup.",
+			Doing: "The daemon tells a removed node that it has left. That node then runs no service and sends no backup.",
 			Risk:  "A node with another program may serve its old data."}
 		f.Advise(fmt.Sprintf("Run 'urbdadm destroy %s' on %s, which cleans only that node.", name, callers))
 		j.add(f)

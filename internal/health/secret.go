@@ -42,10 +42,10 @@ func (j *judge) secrets() {
 	j.unstoredKeys()
 	if len(unknown) > 0 {
 		j.note("Any machine with the address of %s is accepted, because no shared-secret is set and no key is remembered. "+
-			"A peer shows a key from urbd 0.6 on, if it encrypts and its /var/lib/urbd outlasts a reboot.", prose.List(unknown, "or"))
+			"A peer shows a key if it runs urbd and encrypts, and if its /var/lib/urbd outlasts a reboot.", prose.List(unknown, "or"))
 	}
 	if len(inClear) > 0 {
-		j.note("The data cross the network to %s in clear text. Encryption needs urbd 0.5 or later on both nodes, and no 'tls no' on either.", prose.List(inClear, "and"))
+		j.note("The data cross the network to %s in clear text. Encryption needs urbd on both nodes, and no 'tls no' on either.", prose.List(inClear, "and"))
 	}
 }
 

@@ -302,7 +302,7 @@ func (a *agent) acceptPeer(nodeID uint32) error {
 	case err != nil:
 		return err
 	case r == nil:
-		book, _ := knownpeers.Open(kept.NewHome(kept.Usual(), a.job.Resource), true) // A file that cannot be read counts as a key of every peer.
+		book, _ := knownpeers.Open(kept.NewHome(kept.Usual(), a.job.Resource)) // A file that cannot be read counts as a key of every peer.
 		if book.NodeIDs()&(1<<nodeID) != 0 {
 			book.Forget(1 << nodeID)
 			return book.Store()

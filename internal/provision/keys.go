@@ -23,7 +23,7 @@ func (a *agent) readKeys(d *definition) *keyring {
 		return nil
 	}
 	keys := &keyring{Own: knownpeers.PublicKey(kept.Usual()), Demanded: map[int][]byte{}}
-	book, _ := knownpeers.Open(kept.NewHome(kept.Usual(), a.job.Resource), true) // A file that cannot be read has lost all keys.
+	book, _ := knownpeers.Open(kept.NewHome(kept.Usual(), a.job.Resource)) // A file that cannot be read has lost all keys.
 	for _, h := range d.Hosts {
 		if key := book.Known(uint32(h.ID), h.Name); key != nil || book.IsLost(uint32(h.ID)) {
 			keys.Demanded[h.ID] = key

@@ -1,4 +1,4 @@
-// Package release has the one number that says what another program of urbd can do: its level.
+// Package release has the one number that says what another program of urbd can do: its protocol level.
 //
 // A partner is a running program that this one works with: a peer, the daemon before or after this one, an agent behind
 // ssh, the receiver of a backup, the owner of a view, a witness, or an agent of the CSI driver. Each tells its level
@@ -17,47 +17,38 @@ import (
 	"fmt"
 )
 
-// Level counts urbd's releases. It is not DRBD's protocol level, which two nodes agree on as well.
+// Level numbers the versions of urbd's own protocols. It rises by one with a release that changes any of them, so several
+// releases may share a level. It is not DRBD's protocol level, which two nodes agree on as well.
 type Level uint32
 
+// Each level is named after the first release that has it.
 const (
-	// TooOld stands for release 0.4 and all before it. They tell no level.
-	TooOld Level = 0
-
-	// Level05 is release 0.5. It tells no level either, and is known by what it says that 0.4 does not.
-	Level05 Level = 5
-
-	// Level06 is release 0.6, the first that tells its level.
+	// TooOld stands for release 0.5 and all before it. They tell no level.
+	TooOld  Level = 0
 	Level06 Level = 6
-
-	// Level07 came with release 0.7.
 	Level07 Level = 7
 
 	// Current is the level of this program.
 	Current = Level07
 
 	// Oldest is the level of the oldest partner that this program works with.
-	Oldest = Level05
+	Oldest = Current - 1
 
 	// Newest is the level of the newest partner. The newer of two partners adapts to the older one.
 	Newest = Current + 1
 )
 
-// Of returns the level of a partner. told is the level in its first message, or 0 if that has none. hasMarksOf05 is true
-// if the message has something that every program of 0.5 says, and no earlier one.
-func Of(told Level, hasMarksOf05 bool) Level {
-	if told == 0 && hasMarksOf05 {
-		return Level05
-	}
-	return told
-}
+var firstRelease = [Current + 1]string{Level06: "0.6", Level07: "0.7"}
 
-// String returns the name of the release that has this level.
+// String returns the name of the first release that has this level, as it stands behind "urbd" in a message.
 func (l Level) String() string {
-	if l < Level05 {
-		return "0.4 or older"
+	switch {
+	case l < Level06:
+		return "0.5 or older"
+	case l > Current:
+		return fmt.Sprintf("with protocol level %d", uint32(l))
 	}
-	return fmt.Sprintf("0.%d", uint32(l))
+	return firstRelease[l]
 }
 
 // Accept returns a *Refusal unless this program works beside a partner of the given level. partner names it for people,
@@ -69,7 +60,7 @@ func Accept(partner string, level Level) error {
 	return nil
 }
 
-// Refusal says that a partner is more than one release away from this program.
+// Refusal says that a partner is more than one level away from this program.
 type Refusal struct {
 	Partner string
 	Level   Level
@@ -83,7 +74,8 @@ func IsRefusal(err error) bool {
 
 func (r *Refusal) Error() string {
 	if r.Level > Current {
-		return fmt.Sprintf("%s runs urbd %v, which does not work beside %v: upgrade this machine to %v first", r.Partner, r.Level, Current, Newest)
+		return fmt.Sprintf("%s runs urbd %v, which does not work beside level %d: upgrade this machine to a release with level %d first",
+			r.Partner, r.Level, Current, r.Level-1)
 	}
 	return fmt.Sprintf("%s runs urbd %v, which does not work beside %v: upgrade it to %v first", r.Partner, r.Level, Current, Oldest)
 }

@@ -26,8 +26,8 @@ func checkKeepPart(view *View, part control.ScrubKeepPart, primary uint8) error 
 	case !view.reaches(part.Node):
 		return fmt.Errorf("%s is not connected. 'urbdadm health' says what to do", view.name(part.Node))
 	}
-	if older := view.Older & nodeSet(primary, part.Node); older != 0 {
-		return fmt.Errorf("%s runs an older urbd, which takes no range. Upgrade it first", view.name(first(older)))
+	if unable := view.Connected &^ view.Able & nodeSet(primary, part.Node); unable != 0 {
+		return fmt.Errorf("%s runs kernel DRBD, which cannot take part in a scrub", view.name(first(unable)))
 	}
 	return nil
 }

@@ -60,7 +60,7 @@ type chance struct {
 }
 
 func chanceOf(view *View, v Volume) chance {
-	return chance{v.Good, view.Primaries, v.Bytes, v.Good&nodeSet(view.Self) != 0 && v.Good&view.Able&^view.Older != 0}
+	return chance{v.Good, view.Primaries, v.Bytes, v.Good&nodeSet(view.Self) != 0 && v.Good&view.Able != 0}
 }
 
 // pageSet has a bit for each page, by the first byte of its region.

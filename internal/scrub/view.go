@@ -41,7 +41,6 @@ type View struct {
 	Primaries uint32
 	Connected uint32   // The peers that are connected.
 	Able      uint32   // Those of them that know scrubs.
-	Older     uint32   // Those of them that run the release before ours.
 	Volumes   []Volume // In the order of their numbers.
 }
 

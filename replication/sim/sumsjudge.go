@@ -4,7 +4,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/checksum"
 	"github.com/urbd/urbd/replication/state"
@@ -275,7 +274,7 @@ func (s *storedSums) hadGoodCopyInReach(r *guardedIO, block unit.Bit) bool {
 
 func (v *Volume) isInSyncWith(peer *Node) bool {
 	for _, c := range v.n.Core.Status().Conns {
-		if c.Peer == peer.ID && c.Release >= release.Level06 && c.AnswersLooks {
+		if c.Peer == peer.ID && c.AnswersLooks {
 			return slices.ContainsFunc(c.Devices, func(p replication.PeerDeviceStatus) bool {
 				return p.Vol == int(v.num) && p.Repl == state.Established && p.Disk == state.UpToDate && p.OutOfSync == 0
 			})

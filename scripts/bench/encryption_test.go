@@ -58,7 +58,7 @@ func (s *cpuSubject) sample(t *testing.T, w workload) cpuSample {
 	return cpuSample{x.Value, (after[0] - before[0]) * each, (after[1] - before[1]) * each, x.Each}
 }
 
-// measureEncryption has this tree, release 0.5, and a plain cluster without encryption and checksums write in turns. It returns the table.
+// measureEncryption has this tree, the last release, and a plain cluster without encryption and checksums write in turns. It returns the table.
 func measureEncryption(t *testing.T) string {
 	t.Setenv("URBD_POLL_US", "0") // A thread that polls takes all the time that it gets.
 	var b strings.Builder
@@ -69,7 +69,7 @@ func measureEncryption(t *testing.T) string {
 		native.Options
 	}{
 		{"urbd", native.Options{Checksums: true}},
-		{"0.5", native.Options{Checksums: true, Program: filepath.Join(native.Release(t, gotool.Release05), "urbd")}},
+		{"last", native.Options{Checksums: true, Program: filepath.Join(native.Release(t, gotool.Upgradable[0]), "urbd")}},
 		{"plain", native.Options{Net: "tls no;"}},
 	}
 	for _, disks := range []int{2, 3} {

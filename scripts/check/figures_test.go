@@ -58,10 +58,12 @@ func TestReleasesHaveTheirNames(t *testing.T) {
 	for i, commit := range gotool.Releases {
 		want = append(want, []string{fmt.Sprintf("0.%d", i+1), commit})
 	}
-	if release.Current.String() != build.Current {
-		t.Errorf("this tree is %s, and has the level of %v", build.Current, release.Current)
-	}
 	want = append(want, []string{build.Current, "this tree"})
+	for _, level := range []release.Level{release.Oldest, release.Current} {
+		if !slices.ContainsFunc(want, func(row []string) bool { return row[0] == level.String() }) {
+			t.Errorf("the level %d came with %q, which is no release", level, level)
+		}
+	}
 	if got := tableBelow(t, "CHANGELOG.md", "Releases"); !slices.EqualFunc(got, want, slices.Equal) {
 		t.Errorf("CHANGELOG.md has %q, and the programs have %q", got, want)
 	}

@@ -11,7 +11,7 @@ import (
 
 // This file finds out which program the peer runs, and tells it only what that program understands.
 //
-// DRBD and urbd 0.5 send their feature packet without waiting for ours, and take the flags that both have for agreed. If
+// DRBD sends its feature packet without waiting for ours, and takes the flags that both have for agreed. If
 // we have heard the peer, we answer with just the flags that are right for it. Otherwise we send a blind offer. That is
 // right for today's DRBD, and for an urbd with wire.MarkOfUrbd, which goes by P_HELLO. If the peer's packet shows that
 // the blind offer was wrong for it, the attempt ends before any other packet, and the next one lets the peer speak first.
@@ -43,13 +43,10 @@ func (a *attempt) greet(ctx context.Context, heard *wire.Features) (*greeting, e
 		return nil, err
 	}
 	a.p.listensFirst = theirs.Mark != wire.MarkOfUrbd
-	g := &greeting{Features: theirs}
-	if theirs.IsOfUrbdWithoutMark() {
-		g.Hello = wire.Hello{Release: release.Of(0, theirs.HasFlagsOf05()), Options: wire.Options(theirs.Flags)}
-		if err := acceptRelease(g.Release); err != nil {
-			return nil, err
-		}
+	if theirs.IsOfOldUrbd() {
+		return nil, acceptRelease(release.TooOld)
 	}
+	g := &greeting{Features: theirs}
 	right := a.offer(theirs)
 	if listensFirst {
 		ours = right
@@ -78,14 +75,10 @@ func (a *attempt) offer(theirs *wire.Features) *wire.Features {
 		Sender: uint32(p.NodeID), Receiver: uint32(p.PeerNodeID)}
 	switch {
 	case theirs == nil:
-		// These flags are for 0.5. It either encrypts, and then gets all its flags in the second exchange. Or it finds
-		// an urbd that lacks the others, and ends the attempt too, so it never takes us for a kernel.
-		f.Flags |= wire.FFUrbd05 | uint32(a.options()&(wire.Encrypts|wire.Renewal))
+		f.Flags |= wire.FFOldUrbd
 		f.Mark = wire.MarkOfUrbd
 	case theirs.Mark == wire.MarkOfUrbd:
 		f.Mark = wire.MarkOfUrbd
-	case theirs.IsOfUrbdWithoutMark():
-		f.Flags |= wire.FFPeer05 | uint32(a.options())
 	}
 	return f
 }

@@ -66,7 +66,7 @@ func (a *attempt) handshake(ctx context.Context) (*Result, error) {
 	case a.p.Secret != "" && !a.p.AnySecret && !a.p.ExcusesSecret:
 		err = errSecretUnproved
 	}
-	if err == nil && theirs.Mark == wire.MarkOfUrbd && theirs.Options&wire.Dismisses != 0 {
+	if err == nil && theirs.Options&wire.Dismisses != 0 {
 		err = ErrRemoved
 	}
 	if err == nil {

@@ -22,6 +22,8 @@ const (
 	flagsOf05         = 0x479e382f
 	flagsOf04At101    = 0x0010000f // After it has fallen back to level 101.
 	flagsOf05At101    = 0x0010380f
+
+	flagsOfAllOptions05 = 0x38604000
 )
 
 // A stranger is a peer of another program, which sends its feature packet without waiting for ours.
@@ -108,11 +110,11 @@ func (s *stranger) isTakenFor(a *attempt, level release.Level, version, features
 
 // The DRBD of today shares only DRBD's own features with a blind offer, so the first attempt succeeds.
 func TestDRBDOfToday(t *testing.T) {
-	for _, flags := range []uint32{0x3ff, flagsOfDRBD935, flagsOfDRBDMaster, ^uint32(wire.FFUrbd05)} {
+	for _, flags := range []uint32{0x3ff, flagsOfDRBD935, flagsOfDRBDMaster, ^uint32(wire.FFOldUrbd)} {
 		t.Run(fmt.Sprintf("%#x", flags), func(t *testing.T) {
 			s := meetStranger(t, wire.Features{ProtocolMin: 118, ProtocolMax: 125, Flags: flags})
 			a, got := s.takesBlindOffer()
-			if got.Flags != wire.FeaturesOfUrbd|wire.FFUrbd05 {
+			if got.Flags != wire.FeaturesOfUrbd|wire.FFOldUrbd {
 				t.Errorf("it is offered %#x", got.Flags)
 			}
 			s.isTakenFor(a, 0, 124, wire.FeaturesOfUrbd)
@@ -144,41 +146,32 @@ func TestDRBDOfTomorrow(t *testing.T) {
 	}
 }
 
-func TestPeerOf05GetsAllItsFlags(t *testing.T) {
-	for _, c := range []struct{ flags, version, features uint32 }{{flagsOf05, 124, wire.FeaturesOfUrbd}, {flagsOf05At101, 101, wire.Features84}} {
-		s := meetStranger(t, wire.Features{ProtocolMin: 100, ProtocolMax: c.version, Flags: c.flags})
+// The node goes on trying, so that it connects once the peer is upgraded.
+func TestPeerBefore06IsRefusedByName(t *testing.T) {
+	for _, flags := range []uint32{flagsOf02, flagsOf04, flagsOf04At101, flagsOf05, flagsOf05At101, flagsOf05 | flagsOfAllOptions05} {
+		s := meetStranger(t, wire.Features{ProtocolMin: 100, ProtocolMax: 124, Flags: flags})
 		a, got := s.takesBlindOffer()
 		if got.Flags&(1<<30|1<<20) != 1<<30 {
 			t.Errorf("0.5 would connect under the blind offer %#x", got.Flags)
 		}
 		s.getsNothingMore(a)
-		a, got, err := s.speaksFirst()
-		if s.must(err); got.Flags != flagsOf05 {
-			t.Errorf("it is offered %#x", got.Flags)
-		}
-		s.isTakenFor(a, release.Level05, c.version, c.features)
-	}
-}
-
-// The node goes on trying, so that it connects once the peer is upgraded.
-func TestPeerBefore05IsRefusedByName(t *testing.T) {
-	for _, flags := range []uint32{flagsOf02, flagsOf04, flagsOf04At101} {
-		s := meetStranger(t, wire.Features{ProtocolMin: 100, ProtocolMax: 124, Flags: flags})
-		s.takesBlindOffer()
-		if why := <-s.why; !strings.Contains(why.Error(), "the peer runs urbd 0.4 or older") {
+		if why := <-s.why; !strings.Contains(why.Error(), "the peer runs urbd 0.5 or older") {
 			t.Errorf("flags %#x: %v", flags, why)
 		}
 		if _, got, err := s.speaksFirst(); err == nil {
 			t.Errorf("flags %#x: the next attempt offers %+v", flags, got)
 		}
-		s.says.Flags = flagsOf05
+		s.says.Flags, s.says.Mark = wire.FeaturesOfUrbd|1<<30, wire.MarkOfUrbd // This is the blind offer of 0.6.
 		a, _, err := s.speaksFirst()
 		s.must(err)
-		s.isTakenFor(a, release.Level05, 124, wire.FeaturesOfUrbd)
+		s.must(a.send(s.ctx, wire.Level{}, wire.Hello{Release: release.Level06}.Packet()))
+		_, err = a.read(s.ctx, 16) // The node's P_HELLO.
+		s.must(err)
+		s.isTakenFor(a, release.Level06, 124, wire.FeaturesOfUrbd)
 	}
 }
 
-// A later release need not offer any flag of 0.5, and may send a longer P_HELLO.
+// A later release need not offer wire.FFOldUrbd, and may send a longer P_HELLO.
 func TestLaterReleases(t *testing.T) {
 	for _, level := range []release.Level{release.Newest, release.Newest + 1} {
 		s := meetStranger(t, wire.Features{ProtocolMin: 100, ProtocolMax: 124, Flags: wire.FeaturesOfUrbd, Mark: wire.MarkOfUrbd})

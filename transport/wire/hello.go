@@ -31,7 +31,6 @@ func (p *Proof) fields() [][]byte {
 const helloLen = 8
 
 // Options say how a node is configured, or what a handshake is for. What a node can do follows from its release alone.
-// The numbers are those under which 0.5 has them among its feature flags.
 type Options uint32
 
 const (
@@ -56,10 +55,8 @@ const (
 	// Pair says that the resource is a plain pair that is held back. If both say so, they speak level 101.
 	Pair Options = 1 << 29
 
-	// Dismisses says that the receiver has been removed from the resource. No connection follows. Only P_HELLO has it.
+	// Dismisses says that the receiver has been removed from the resource. No connection follows.
 	Dismisses Options = 1 << 30
-
-	allOptions = DoubtsCaller | BareSecret | Encrypts | Renewal | Renewable | Pair
 )
 
 // Packet returns the P_HELLO that carries h.

@@ -10,9 +10,13 @@ import (
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-// A folder that 0.4 has filled is listed, checked, restored from and added to. The programs of 0.4 are refused.
-func TestStoredBy04(t *testing.T) {
-	released := native.Release(t, gotool.Release04)
+func TestStoredBy04(t *testing.T) { openFolderOf(t, gotool.Release04) }
+
+func TestStoredBy05(t *testing.T) { openFolderOf(t, gotool.Release05) }
+
+// A folder that an old release has filled is listed, checked, restored from and added to. Its programs are refused.
+func openFolderOf(t *testing.T, commit string) {
+	released := native.Release(t, commit)
 	c, folder := native.New(t, native.Options{DiskMB: 16, Program: filepath.Join(released, "urbd")}), t.TempDir()+"/r0"
 	alpha, file := c.Nodes[0], t.TempDir()+"/image"
 	alpha.Run("urbdadm", "primary", r0)
@@ -47,19 +51,22 @@ func TestStoredBy04(t *testing.T) {
 	expectNewest(t, alpha, folder, contentOf(t, c, 0))
 
 	other := t.TempDir() + "/r0"
-	for _, c := range [][2]string{
+	refusals := [][2]string{
 		{old + " backup r0 " + other, "the program that asks for the view" + tooOld},
-		{old + " backup --list " + folder, "the folder has format 2"},
 		{throughSSH(t, old) + "urbdadm backup r0 vault:" + other, "the backup's receiver" + tooOld},
 		{throughSSH(t, old) + "urbdadm backup --list vault:" + other, "the backup's receiver" + tooOld},
-	} {
+	}
+	if commit == gotool.Release04 {
+		refusals = append(refusals, [2]string{old + " backup --list " + folder, "the folder has format 2"})
+	}
+	for _, c := range refusals {
 		if said := alpha.Fails("sh", "-c", c[0]).Stderr; !strings.Contains(said, c[1]) {
 			t.Errorf("%s says: %s", c[0], said)
 		}
 	}
 }
 
-const tooOld = " runs urbd 0.4 or older"
+const tooOld = " runs urbd 0.5 or older"
 
 // throughSSH returns the start of a command line whose ssh leads to a receiver on the same machine.
 func throughSSH(t *testing.T, receiver string) string {
@@ -68,9 +75,9 @@ func throughSSH(t *testing.T, receiver string) string {
 	return "PATH=" + dir + ":$PATH "
 }
 
-// 0.5 and this tree take turns in one folder: as the daemon, as the owner of the view, and as either end of a link.
-func TestBeside05(t *testing.T) {
-	released := native.Release(t, gotool.Release05)
+// The last release and this tree take turns in one folder: as the daemon, as the owner of the view, and as either end of a link.
+func TestBesideLastRelease(t *testing.T) {
+	released := native.Release(t, gotool.Upgradable[0])
 	c, folder := native.New(t, native.Options{DiskMB: 16, Checksums: true, Program: filepath.Join(released, "urbd")}), t.TempDir()+"/r0"
 	alpha, old, file := c.Nodes[0], filepath.Join(released, "urbdadm"), t.TempDir()+"/image"
 	alpha.Run("urbdadm", "primary", r0)

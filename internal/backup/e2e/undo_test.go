@@ -26,9 +26,9 @@ func TestRestore_WritesOnlyWhatDiffers(t *testing.T) {
 	}
 	restore := "urbdadm restore vault:" + folder + " r0 --yes"
 	for line, written := range map[string]string{
-		throughSSH(t, "urbdadm") + restore:                                                     "12",
-		throughSSH(t, "urbdadm") + restore + " --full":                                         "31",
-		throughSSH(t, filepath.Join(native.Release(t, gotool.Release05), "urbdadm")) + restore: "31",
+		throughSSH(t, "urbdadm") + restore:                                                         "12",
+		throughSSH(t, "urbdadm") + restore + " --full":                                             "31",
+		throughSSH(t, filepath.Join(native.Release(t, gotool.Upgradable[0]), "urbdadm")) + restore: "12",
 	} {
 		change()
 		if said := alpha.Run("sh", "-c", line); !strings.Contains(said, "\n"+written) {
@@ -59,10 +59,10 @@ func TestRestore_DoesNotCountLongHolesAsWritten(t *testing.T) {
 	expectNewest(t, alpha, folder, contentOf(t, c, 0))
 }
 
-// Neither a sender nor a receiver of 0.5 prunes a snapshot. The Primary takes one also if ssh leads to no other node.
-func TestSnapshot_OutlastsTheRuleOf05(t *testing.T) {
+// The last release prunes no snapshot of this tree. The Primary takes one also if ssh leads to no other node.
+func TestSnapshot_OutlastsTheRuleOfTheLastRelease(t *testing.T) {
 	c, folder, noSSH := native.New(t, native.Options{DiskMB: 16}), t.TempDir()+"/r0", t.TempDir()
-	alpha, old := c.Nodes[0], filepath.Join(native.Release(t, gotool.Release05), "urbdadm")
+	alpha, old := c.Nodes[0], filepath.Join(native.Release(t, gotool.Upgradable[0]), "urbdadm")
 	check(t, os.WriteFile(noSSH+"/ssh", []byte("#!/bin/sh\nexit 255\n"), 0o755))
 	alone := "PATH=" + noSSH + ":$PATH urbdadm "
 	alpha.Run("urbdadm", "primary", r0)
@@ -84,10 +84,10 @@ func TestSnapshot_OutlastsTheRuleOf05(t *testing.T) {
 		t.Error("the volume does not have the snapshot")
 	}
 
-	// A Secondary cannot have the Primary flush without ssh, and an agent of 0.5 cannot either.
-	beta := c.Nodes[1]
-	check(t, os.WriteFile(noSSH+"/old", []byte("#!/bin/sh\nexec "+old+" init-node\n"), 0o755))
-	for relay, said := range map[string]string{"": "ssh has failed", "cp " + noSSH + "/old " + noSSH + "/ssh; ": "knows no snapshots"} {
+	// A Secondary cannot have the Primary flush without ssh, or through an agent that is refused.
+	beta, refused := c.Nodes[1], filepath.Join(native.Release(t, gotool.Release05), "urbdadm")
+	check(t, os.WriteFile(noSSH+"/old", []byte("#!/bin/sh\nexec "+refused+" init-node\n"), 0o755))
+	for relay, said := range map[string]string{"": "ssh has failed", "cp " + noSSH + "/old " + noSSH + "/ssh; ": tooOld} {
 		check(t, os.WriteFile(noSSH+"/ssh", []byte("#!/bin/sh\nexit 255\n"), 0o755))
 		if out := beta.Fails("sh", "-c", relay+alone+"snapshot r0 second --to "+folder); !strings.Contains(out.Stderr, "the Primary has to take part") || !strings.Contains(out.Stderr, said) {
 			t.Errorf("%+v", out)

@@ -87,7 +87,7 @@ func TestInputPastTheLimitsIsRefused(t *testing.T) {
 		"no JSON":              {frame(kindCall, []byte("[")), "not understood"},
 		"blocks first":         {blocks(0, 1), "out of place"},
 		"a second folder":      {slices.Concat(opened, opened), "out of place"},
-		"a sender of 0.5":      {frame(kindCall, []byte(`{"method":"List"}`)), "the backup's sender runs urbd 0."},
+		"a sender of 0.5":      {frame(kindCall, []byte(`{"method":"List"}`)), "the backup's sender runs urbd 0.5 or older"},
 		"a later sender":       {calls(call{Level: release.Newest + 1, Method: "List"}), "upgrade this machine"},
 		"a long path":          {calls(call{Method: "NewWriter", Folder: make([]byte, MaxPath+1)}), "cannot have"},
 		"no volume":            {slices.Concat(opened, blocks(0, 1)), "out of order"},

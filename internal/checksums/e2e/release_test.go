@@ -43,34 +43,43 @@ func TestThrough04(t *testing.T) {
 	}
 }
 
-// A disk goes to 0.5, which uses room that this release has not offered, and comes back with a volume that has shrunk again.
+// The disks go to 0.5, which uses room that this release has not offered, and come back with a volume that has shrunk again.
 func TestGrowthUnder05(t *testing.T) {
 	released := native.Release(t, gotool.Release05)
 	c := native.New(t, native.Options{DiskMB: 16, NoTimeouts: true, Checksums: true})
 	a, b := c.Nodes[0], c.Nodes[1]
-	reboot := func(program string) {
-		a.Run("urbdadm", "down", r0)
-		a.Program = program
-		a.Restart()
-		a.Run("urbdadm", "up", r0)
+	reboot := func(program, adm string) {
+		c.Each(func(n *native.Node) {
+			n.Run("urbdadm", "down", r0)
+			n.Program = program
+			n.Restart()
+		})
+		c.Each(func(n *native.Node) { n.Run(adm, "up", r0) })
 		c.InSync()
 	}
+	old := filepath.Join(released, "urbdadm")
+	resize := func(options ...string) {
+		lab.Eventually(t, patience, "the resize", func() error {
+			_, err := b.Try(append([]string{old, "resize", r0}, options...)...)
+			return err
+		})
+	}
 	before := metaOf(t, a).Super
-	reboot(filepath.Join(released, "urbd"))
+	reboot(filepath.Join(released, "urbd"), old)
 	if now := metaOf(t, a).Super; before.RoomLimit == 0 || now.RoomLimit != 0 || now.Seal != before.Seal {
 		t.Fatalf("0.5 has made the limit %d of %d, and the seal %x of %x", now.RoomLimit, before.RoomLimit, now.Seal, before.Seal)
 	}
 
 	c.Each(func(n *native.Node) { n.Disk(0).Grow(24, 'Z') })
 	b.Run("urbdadm", "primary", r0)
-	change(t, b, "resize", r0)
+	resize()
 	c.InSync()
 	lab.SameData(t, a.Disk(0), b.Disk(0), b.Figures(0).Size<<10)
 	write(t, b, 20*mib, 2)
 	b.Run("urbdadm", "secondary", r0)
-	change(t, b, "resize", r0, "--size=14M", "--yes")
+	resize("--size=14M", "--yes")
 
-	reboot("")
+	reboot("", "urbdadm")
 	change(t, a, "primary", r0)
 	change(t, a, "resize", r0)
 	c.InSync()

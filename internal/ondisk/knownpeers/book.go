@@ -45,39 +45,27 @@ type Book struct {
 	keepsFile    bool // The file could not be read, so only a key that is forgotten replaces it.
 }
 
-// Open reads the book of a resource. hasRunBefore says that the node has had the resource up. The book works also after an
+// Open reads the book of a resource. Without a file the book is empty. The book works also after an
 // error, and has lost the keys of all peers then.
-func Open(home *kept.Home, hasRunBefore bool) (*Book, error) {
+func Open(home *kept.Home) (*Book, error) {
 	b := &Book{home: home}
 	if !home.Stores() {
 		return b, nil
 	}
 	err := home.Use(kept.Peers, func(path string) error { return bookFile.Read(path, &b.pages) })
-	if err == nil {
-		return b, nil
-	}
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
-		b.pages.ExcusesSecret = hasRunBefore
+	if err == nil || errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
 		return b, nil
 	}
 	b.pages.Lost, b.keepsFile = math.MaxUint32, true
 	return b, err
 }
 
-// ExcusesSecret reports whether the resource has run under a release that let a peer in which cannot be asked for the
-// shared-secret. An upgrade must not part such nodes.
+// ExcusesSecret reports whether the resource lets a peer in that cannot be asked for the shared-secret. Only a file of
+// release 0.6 says so, for a resource that had such peers under 0.5. An upgrade must not part such nodes.
 func (b *Book) ExcusesSecret() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.pages.ExcusesSecret
-}
-
-// FollowOlderRelease is for a resource that is taken over from a daemon which kept no book. Its peers may have changed.
-func (b *Book) FollowOlderRelease() {
-	b.Forget(b.NodeIDs())
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.pages.ExcusesSecret = true
 }
 
 // NodeIDs returns a bit for the node-id of each peer whose key is known or lost.

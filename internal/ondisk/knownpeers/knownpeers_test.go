@@ -65,11 +65,11 @@ func TestBook(t *testing.T) {
 	reopen := func(b *Book) *Book {
 		t.Helper()
 		must(t, home.Use(kept.Peers, b.write))
-		b, err := Open(home, true)
+		b, err := Open(home)
 		must(t, err)
 		return b
 	}
-	b, err := Open(home, false)
+	b, err := Open(home)
 	must(t, err)
 	first, second := ed25519.PublicKey("first"), ed25519.PublicKey("second")
 	if !b.Remember(1, "beta", first) || b.Remember(1, "beta", second) || !b.Remember(2, "gamma", first) || !b.Remember(2, "delta", second) {
@@ -83,16 +83,12 @@ func TestBook(t *testing.T) {
 	if b = reopen(b); b.NodeIDs() != 1<<2 {
 		t.Fatalf("after beta is forgotten: %+v", b.pages)
 	}
-	b.FollowOlderRelease()
-	if b = reopen(b); b.NodeIDs() != 0 || !b.ExcusesSecret() {
-		t.Fatalf("after an older release: %+v", b.pages)
-	}
 	must(t, os.WriteFile(home.Path(kept.Peers), []byte("damage"), 0o644))
-	if b, err = Open(home, true); !stored.IsRefused(err) || b.Remember(1, "beta", second) || b.ExcusesSecret() {
+	if b, err = Open(home); !stored.IsRefused(err) || b.Remember(1, "beta", second) || b.ExcusesSecret() {
 		t.Fatalf("after damage: %+v, %v", b.pages, err)
 	}
 	must(t, home.Use(kept.Peers, b.write))
-	if b, _ = Open(home, true); !b.IsLost(1) {
+	if b, _ = Open(home); !b.IsLost(1) {
 		t.Fatalf("after damage and a reboot: %+v", b.pages)
 	}
 	b.Accept(1 << 1)

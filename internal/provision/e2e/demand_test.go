@@ -8,10 +8,10 @@ import (
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-// init writes the demand for encryption. apply adds it to files that lack it, also beside a daemon of 0.5.
+// init writes the demand for encryption. apply adds it to files that lack it, also beside a daemon of the last release.
 func TestApply_Demand(t *testing.T) {
 	const demand = "require-encryption yes;"
-	released := native.Release(t, gotool.Release05)
+	released := native.Release(t, gotool.Upgradable[0])
 	w := newWorkshop(t, threeNodes, "alpha", "beta", "gamma")
 	alpha, gamma := w.Nodes[0], w.Nodes[2]
 	w.edit(demand, "", w.Nodes...)

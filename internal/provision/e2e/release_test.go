@@ -13,9 +13,9 @@ func installAgent(n *native.Node, dir string) {
 	n.Shell("mkdir -p /run/bin; ln -sf " + dir + "/urbdadm /run/bin/urbdadm")
 }
 
-// Each of 0.5 and this tree makes and destroys a resource through the agent of the other.
-func TestAgentsOf05(t *testing.T) {
-	released := native.Release(t, gotool.Release05)
+// Each of the last release and this tree makes and destroys a resource through the agent of the other.
+func TestAgentsOfLastRelease(t *testing.T) {
+	released := native.Release(t, gotool.Upgradable[0])
 	c := freshMachines(t, "alpha", "beta")
 	alpha, beta := c.Nodes[0], c.Nodes[1]
 	installAgent(beta, released)
@@ -26,13 +26,12 @@ func TestAgentsOf05(t *testing.T) {
 	}
 }
 
-// 0.4 is refused by name as an agent of each feature, as its caller, and as the daemon beside an agent.
-func TestAgentsOf04AreRefused(t *testing.T) {
-	const tooOld = " runs urbd 0.4 or older"
-	released := native.Release(t, gotool.Release04)
+// 0.5 is refused by name as an agent of each feature, as its caller, and as the daemon beside an agent.
+func TestAgentsOf05AreRefused(t *testing.T) {
+	const tooOld = " runs urbd 0.5 or older"
+	released := native.Release(t, gotool.Release05)
 	w := newWorkshop(t, threeNodes, "alpha", "beta", "gamma")
 	alpha, beta := w.Nodes[0], w.Nodes[1]
-	w.edit("require-encryption yes;", "", w.Nodes...) // 0.4 could not read the file.
 	installAgent(beta, released)
 	for _, line := range []string{"apply demo", "init other alpha:/dev/sdc beta:/dev/sdc", "move demo beta", "backup demo --every off"} {
 		expectText(t, alpha.Fails(command(line)...).Stderr, "beta"+tooOld)

@@ -44,9 +44,9 @@ func TestStoredBy04(t *testing.T) {
 	diskHas(t, mib, rotten(1), alpha, beta)
 }
 
-// A node of 0.5 and one of this tree tell each other of the scrubs that they run.
-func TestBeside05(t *testing.T) {
-	released := native.Release(t, gotool.Release05)
+// A node of the last release and one of this tree tell each other of the scrubs that they run.
+func TestBesideLastRelease(t *testing.T) {
+	released := native.Release(t, gotool.Upgradable[0])
 	c := native.New(t, native.Options{DiskMB: 16, NoTimeouts: true})
 	alpha, beta := c.Nodes[0], c.Nodes[1]
 	beta.Run("urbdadm", "down", r0)

@@ -13,7 +13,6 @@ import (
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/decide"
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/link"
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
-	"github.com/urbd/urbd/internal/release"
 )
 
 const (
@@ -143,17 +142,14 @@ func (c *Controller) survey(id string) decide.World {
 // judge notes urbd's findings on a node that answers. They come apart from the report, because they may take long, and a
 // fail-over must not wait for them.
 func (c *Controller) judge(ctx context.Context, n *decide.Node) {
-	var f *volume.Findings
-	if n.Report.Level >= release.Level06 {
-		ctx, cancel := context.WithTimeout(ctx, findingsLimit)
-		defer cancel()
-		var err error
-		if f, err = c.agents.Findings(ctx, c.target(n)); err != nil {
-			f = &volume.Findings{Unknown: "urbd has not judged it: " + err.Error() + "."}
-		}
-		for id, found := range f.Volumes {
-			f.Volumes[id] = slices.DeleteFunc(found, func(one volume.Finding) bool { return one.Lately && c.SkipsLately })
-		}
+	ctx, cancel := context.WithTimeout(ctx, findingsLimit)
+	defer cancel()
+	f, err := c.agents.Findings(ctx, c.target(n))
+	if err != nil {
+		f = &volume.Findings{Unknown: "urbd has not judged it: " + err.Error() + "."}
+	}
+	for id, found := range f.Volumes {
+		f.Volumes[id] = slices.DeleteFunc(found, func(one volume.Finding) bool { return one.Lately && c.SkipsLately })
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

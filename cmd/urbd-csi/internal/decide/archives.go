@@ -6,17 +6,11 @@ import (
 
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
 	"github.com/urbd/urbd/internal/prose"
-	"github.com/urbd/urbd/internal/release"
 )
-
-// TakesTasks reports whether a node serves, and its agent is new enough for snapshots.
-func (w World) TakesTasks(node string) bool {
-	return w.Serves(node) && w[node].Report.Level >= release.Level06
-}
 
 // Readers returns the nodes that can give a frozen view of a volume.
 func (w World) Readers(v *volume.Volume) []string {
-	return namesOf(v.Members, func(m volume.Member) bool { return w.isSource(v, m) && w.TakesTasks(m.Node) })
+	return namesOf(v.Members, func(m volume.Member) bool { return w.isSource(v, m) && w.Serves(m.Node) })
 }
 
 // Sender returns the node that stores the next state of a volume, or "". It stays the same, because any other one has to read
@@ -38,7 +32,7 @@ func (w World) Clerk(wanted ...string) string {
 	for _, n := range w.Sorted() {
 		wanted = append(wanted, n.Name)
 	}
-	if i := slices.IndexFunc(wanted, w.TakesTasks); i >= 0 {
+	if i := slices.IndexFunc(wanted, w.Serves); i >= 0 {
 		return wanted[i]
 	}
 	return ""

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
-	"github.com/urbd/urbd/internal/release"
 )
 
 func TestChores(t *testing.T) {
@@ -57,12 +56,6 @@ func TestASnapshotStandsForTheFirstBackupOfItsCopy(t *testing.T) {
 
 func TestSender(t *testing.T) {
 	s := newScene("")
-	if node := Sender(&volume.Archive{}, s.v, s.w); node != "" {
-		t.Errorf("%s sends with an agent of 0.5", node)
-	}
-	for _, n := range s.w {
-		n.Report.Level = release.Current
-	}
 	s.copy("a").IsPrimary = false // The first backup may come before the first pod.
 	for a, want := range map[*volume.Archive]string{{}: "b", {Sender: "a"}: "a", {Sender: "c"}: "b", {Sender: "b", Unfit: "b"}: "a"} {
 		if node := Sender(a, s.v, s.w); node != want {

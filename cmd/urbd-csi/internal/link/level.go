@@ -12,8 +12,8 @@ const levelHeader = "Urbd-Level"
 
 func tellLevel(h http.Header) { h.Set(levelHeader, strconv.Itoa(int(release.Current))) }
 
-// levelOf returns the level of the sender. The driver came with release 0.5, so one that tells no level is of that.
+// levelOf returns the level of the sender.
 func levelOf(h http.Header) release.Level {
 	told, _ := strconv.ParseUint(h.Get(levelHeader), 10, 32) // It is 0 without the header.
-	return release.Of(release.Level(told), true)
+	return release.Level(told)
 }

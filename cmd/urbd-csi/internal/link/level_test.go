@@ -37,10 +37,12 @@ func TestBothEndsGoByTheLevel(t *testing.T) {
 		refusal string
 	}{
 		{"own", "own"}: {level: release.Current},
-		{"", "own"}:    {level: release.Current},
-		{"own", ""}:    {level: release.Level05},
-		{"99", "own"}:  {refusal: "the controller runs urbd 0.99"},
-		{"own", "99"}:  {refusal: "its agent runs urbd 0.99"},
+		{"6", "own"}:   {level: release.Current},
+		{"own", "6"}:   {level: release.Level06},
+		{"", "own"}:    {refusal: "the controller runs urbd 0.5 or older"},
+		{"own", ""}:    {refusal: "its agent runs urbd 0.5 or older"},
+		{"99", "own"}:  {refusal: "the controller runs urbd with protocol level 99"},
+		{"own", "99"}:  {refusal: "its agent runs urbd with protocol level 99"},
 	} {
 		r, err := (&Client{http.Client{Transport: other}}).Report(t.Context(), Target{Node: "alpha", Address: netip.MustParseAddrPort("127.0.0.1:1")}, "")
 		if err != nil && (want.refusal == "" || !strings.Contains(err.Error(), want.refusal)) || err == nil && r.Level != want.level {

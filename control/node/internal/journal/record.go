@@ -27,8 +27,8 @@ type Record struct {
 	Staleness  uint8 `json:",omitempty"` // The replication.Staleness of the users of a Secondary.
 	Suspend    bool  `json:",omitempty"` // suspend-io is in force.
 	Votes      bool  `json:",omitempty"` // The daemon keeps votes.
-	KnowsPeers bool  `json:",omitempty"` // The daemon keeps the keys of the peers.
-	// TellsUnset is always true. Without it release 0.5 would not trust the record's quorum and secrets.
+	KnowsPeers bool  `json:",omitempty"` // It is always true. Without it release 0.6 would forget the keys of the peers.
+	// TellsUnset is in the records of releases 0.5 and 0.6, and has no effect.
 	TellsUnset bool `json:",omitempty"`
 	Volumes    []Volume
 	Conns      []Connection

@@ -121,5 +121,5 @@ func TestResyncAfterPrimaryCrash(t *testing.T) {
 }
 
 // resyncNeverYields is for a test that waits for a resync beside a load. On a busy machine the resync would give way to
-// that load, down to 250 KiB/s. Under 0.5 and earlier releases it may get slower still.
+// that load, down to 250 KiB/s. Tests that take a load through 0.5 need it too, because a resync may get slower still there.
 const resyncNeverYields = "c-min-rate 0;"

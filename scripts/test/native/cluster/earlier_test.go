@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -14,7 +15,7 @@ import (
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-// This tree does not run beside the releases before 0.5. It opens what their programs have stored, and refuses them
+// This tree does not run beside the releases before 0.6. It opens what their programs have stored, and refuses them
 // without a loss.
 func TestEarlierReleases(t *testing.T) {
 	t.Run("0.1", func(t *testing.T) {
@@ -23,7 +24,7 @@ func TestEarlierReleases(t *testing.T) {
 		t.Run("meta data v09", func(t *testing.T) { metaDataOfFirstRelease(t, dir, "v09") })
 		t.Run("upgrade", func(t *testing.T) { upgradeOfFirstRelease(t, dir) })
 	})
-	for name, commit := range map[string]string{"0.2": gotool.Release02, "0.3": gotool.Release03, "0.4": gotool.Release04} {
+	for name, commit := range map[string]string{"0.2": gotool.Release02, "0.3": gotool.Release03, "0.4": gotool.Release04, "0.5": gotool.Release05} {
 		t.Run(name, func(t *testing.T) {
 			dir := native.Release(t, commit)
 			t.Run("meta data", func(t *testing.T) { metaDataOfCluster(t, dir) })
@@ -33,7 +34,7 @@ func TestEarlierReleases(t *testing.T) {
 				t.Run("votes", func(t *testing.T) { storedVotes(t, versionIn(dir).daemon, thisVersion) })
 				t.Run("saved blocks", func(t *testing.T) { savedBlocks(t, versionIn(dir), thisTree, false) })
 			}
-			if commit == gotool.Release04 {
+			if commit == gotool.Release04 || commit == gotool.Release05 {
 				t.Run("findings", func(t *testing.T) { storedFindings(t, dir) })
 			}
 		})
@@ -134,7 +135,7 @@ func refusesUpgrade(t *testing.T, n *native.Node, by, to, words string) {
 	}
 }
 
-const tooOld = " runs urbd 0.4 or older, which does not work beside 0.7: upgrade it to 0.5 first"
+const tooOld = " runs urbd 0.5 or older, which does not work beside 0.7: upgrade it to 0.6 first"
 
 // refusesThisTree checks that a daemon of the program "old" does not hand over to this tree, whichever command asks.
 func refusesThisTree(t *testing.T, n *native.Node, old string) {
@@ -168,13 +169,11 @@ func upgradeOfFirstRelease(t *testing.T, dir string) {
 	bothDisksHold(t, c, 0x22)
 }
 
-// goByWayOfEach takes the daemons of a release before 0.5 to that one, with the commands of the releases in between.
+// goByWayOfEach takes the daemons of a release before 0.6 to that one, with the commands of the releases in between.
 func goByWayOfEach(t *testing.T, from string, afterEach func(), nodes ...*native.Node) {
 	t.Helper()
-	for _, commit := range []string{gotool.Release04, gotool.Release05} {
-		if commit == from {
-			continue
-		}
+	way := []string{gotool.Release04, gotool.Release05, gotool.Release06} // 0.4 takes over from all earlier releases.
+	for _, commit := range way[slices.Index(way, from)+1:] {
 		for _, n := range nodes {
 			n.Program = versionIn(native.Release(t, commit)).daemon
 			if _, err := n.TryUpgradeBy(n.Program); err != nil {
@@ -188,7 +187,7 @@ func goByWayOfEach(t *testing.T, from string, afterEach func(), nodes ...*native
 // upgradeByWayOfEach follows the advice of the refusal under one load, and then tries to go straight back.
 func upgradeByWayOfEach(t *testing.T, commit string) {
 	old := versionIn(native.Release(t, commit)).daemon
-	r := newRolling(t, native.Options{Program: old, Diskless: hosts[2:3]})
+	r := newRolling(t, native.Options{Program: old, Diskless: hosts[2:3], Disk: resyncNeverYields})
 	r.startLoad(0)
 	for _, n := range r.Nodes {
 		refusesThisTree(t, n, old)
@@ -207,7 +206,7 @@ func upgradeByWayOfEach(t *testing.T, commit string) {
 }
 
 // refusedPeer starts this tree on one node of a pair, as a crash does after the new package was installed. That node
-// takes over the run directory, and waits until its peer has 0.5. The peer goes on writing.
+// takes over the run directory, and waits until its peer has 0.6. The peer goes on writing.
 func refusedPeer(t *testing.T, commit string) {
 	c, a, b := two(t, native.Options{Program: versionIn(native.Release(t, commit)).daemon})
 	mustPromoteAndWrite(t, c, 0, 0x11)

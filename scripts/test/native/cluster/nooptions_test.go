@@ -81,7 +81,7 @@ func TestNoOptions_ThreeNodesFailOver(t *testing.T) {
 func TestNoOptions_Upgrade(t *testing.T) {
 	released := versionIn(native.Release(t, gotool.Release04)).daemon
 	t.Run("rolling", func(t *testing.T) {
-		rollingUpgradeWithoutOptions(t, versionIn(native.Release(t, gotool.Release05)).daemon)
+		rollingUpgradeWithoutOptions(t, versionIn(native.Release(t, gotool.Upgradable[0])).daemon)
 	})
 	t.Run("lone Primary", func(t *testing.T) { upgradeOfLonePrimary(t, released) })
 	t.Run("no adjust", func(t *testing.T) { upgradeWithoutAdjust(t, released) })
@@ -91,7 +91,7 @@ func TestNoOptions_Upgrade(t *testing.T) {
 func rollingUpgradeWithoutOptions(t *testing.T, released string) {
 	for layout, o := range map[string]native.Options{"pair": {}, "cluster": {Nodes: hosts[:3], Diskless: hosts[2:3]}} {
 		t.Run(layout, func(t *testing.T) {
-			o.Program, o.DiskMB, o.Disk, o.LastingVotes = released, diskMB, resyncNeverYields, true
+			o.Program, o.DiskMB, o.LastingVotes = released, diskMB, true
 			r := &rolling{Cluster: native.New(t, o), t: t, checkSameRecord: func() {}}
 			r.promote(0)
 			r.startLoad(0)
@@ -106,7 +106,7 @@ func rollingUpgradeWithoutOptions(t *testing.T, released string) {
 			r.startLoad(0)
 			r.replaceAll(released, r.handOver)
 
-			t.Log("A node that is upgraded again accepts peers that have gone back. A crash into 0.5 needs the command.")
+			t.Log("A node that is upgraded again knows its peers, and so does one that crashes into the last release.")
 			second := r.Nodes[1]
 			for _, n := range r.Nodes {
 				n.Program = thisVersion
@@ -117,12 +117,6 @@ func rollingUpgradeWithoutOptions(t *testing.T, released string) {
 			second.Kill()
 			second.Program = released
 			second.Boot()
-			awaitHealthSays(t, r.Nodes[0], "urbdadm accept-peer r0:beta")
-			r.Each(func(n *native.Node) {
-				if n != second {
-					n.Run("urbdadm", "accept-peer", r0+":beta")
-				}
-			})
 			r.InSync()
 		})
 	}

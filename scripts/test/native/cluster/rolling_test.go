@@ -77,7 +77,6 @@ const (
 
 func newRolling(t *testing.T, o native.Options) *rolling {
 	o.Nodes, o.DiskMB, o.More = hosts[:3], diskMB, "options { quorum majority; }"
-	o.Disk += resyncNeverYields
 	r := &rolling{Cluster: native.New(t, o), t: t, programs: [2]string{thisVersion, o.Program}}
 	r.load.Span = loadSpan
 	r.promote(0)
