@@ -10,6 +10,9 @@
 //	a list or a map     a last line of 32 blanks        a space is the bit 0, and a tab is 1
 //	lines of text       checksum:<tab>0a1b2c3d          as the last line
 //
+// The checksum covers the values of a JSON file and not their layout. A file that a tool such as jq has indented or sorted
+// anew opens, because the reader lays it out as urbd does before it compares the checksum.
+//
 // 0.4 writes no checksum, also when it replaces a file that had one, and such a file opens. Damage does not turn a file
 // into one of those: what is left of the checksum is then an unknown key, or stands behind the end of the value.
 //

@@ -7,6 +7,7 @@ import (
 	"encoding/json/v2"
 	"errors"
 	"fmt"
+	"iter"
 	"reflect"
 	"slices"
 	"strings"
@@ -31,18 +32,23 @@ func isStruct(value any) bool {
 	return t.Kind() == reflect.Struct
 }
 
-// Encode returns the file for a value, as JSON. It fails if Decode would refuse that file for its size.
-// A struct must have no key "checksum" of its own.
-func (k Kind) Encode(value any) ([]byte, error) {
+// layOut returns the text over which the checksum of a value is computed.
+func layOut(value any, isIndented bool) ([]byte, error) {
 	var layout []json.Options
-	if k.IsIndented {
+	if isIndented {
 		layout = append(layout, jsonform.Indented)
 	}
 	text, err := jsonform.Marshal(value, layout...)
+	return append(text, '\n'), err
+}
+
+// Encode returns the file for a value, as JSON. It fails if Decode would refuse that file for its size.
+// A struct must have no key "checksum" of its own.
+func (k Kind) Encode(value any) ([]byte, error) {
+	text, err := layOut(value, k.IsIndented)
 	if err != nil {
 		return nil, err
 	}
-	text = append(text, '\n')
 	if isStruct(value) {
 		text = withKey(text)
 	} else {
@@ -87,17 +93,57 @@ func (k Kind) ReadPart(path string, into any) error {
 }
 
 // unwrap returns the JSON in a file. isChecked says that the file had a checksum.
-func unwrap(file []byte, into any) (text []byte, isChecked bool, _ error) {
+func unwrap(file []byte, into any) (text []byte, isChecked bool, err error) {
 	file = textfile.Decode(file) // An editor may have saved a file of 0.4 with a byte-order mark.
 	for i, line := range bytes.Split(file, []byte("\n")) {
 		if !utf8.Valid(line) || bytes.IndexByte(line, 0) >= 0 { // The decoder would replace such bytes in silence.
 			return nil, false, fmt.Errorf("line %d is not UTF-8, so the file is damaged or was saved as Latin-1 or UTF-16", i+1)
 		}
 	}
+	var checksum *string
+	checksumOf := asHex
 	if isStruct(into) {
-		return withoutKey(file)
+		text, checksum, err = withoutKey(file)
+	} else {
+		text, checksum = withoutBlanks(file)
+		checksumOf = asBlanks
 	}
-	return withoutBlanks(file)
+	if err != nil || checksum == nil {
+		return text, false, err
+	}
+	for written := range asWritten(text, into) {
+		if checksumOf(written) == *checksum {
+			return text, true, nil
+		}
+	}
+	return nil, false, errChecksum
+}
+
+// asWritten yields the texts that Encode may have written for the values in text, which a tool may have laid out anew.
+func asWritten(text []byte, into any) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		if !yield(text) {
+			return
+		}
+		// The raw value suits a file of any release, and keeps the order of its keys. Only the Go type can restore that order.
+		var values []any
+		raw := jsontext.Value(slices.Clone(text))
+		if raw.Format() == nil { // This undoes the escapes that the tool has chosen.
+			values = append(values, raw)
+		}
+		typed := reflect.New(reflect.TypeOf(into).Elem()).Interface()
+		if _, err := unmarshal(text, typed); err == nil {
+			values = append(values, typed)
+		}
+		for _, value := range values {
+			for _, isIndented := range []bool{false, true} {
+				written, err := layOut(value, isIndented)
+				if err == nil && !yield(written) {
+					return
+				}
+			}
+		}
+	}
 }
 
 func unmarshal(text []byte, into any) (hasUnknownKey bool, _ error) {

@@ -44,7 +44,12 @@ func roundTrip[T any](t *testing.T, kind stored.Kind, want T) {
 		for flipped := 1; flipped < 256; flipped++ {
 			damaged := slices.Clone(file)
 			damaged[at] ^= byte(flipped)
-			if err := kind.Decode("f", damaged, &got); !stored.IsRefused(err) || !reflect.ValueOf(got).IsZero() {
+			err := kind.Decode("f", damaged, &got)
+			isOnlyLayout := strings.Contains(" \t\r\n", string(file[at])) && strings.Contains(" \t\r\n", string(damaged[at]))
+			if isOnlyLayout && err == nil && reflect.DeepEqual(got, want) {
+				continue
+			}
+			if !stored.IsRefused(err) || !reflect.ValueOf(got).IsZero() {
 				t.Fatalf("%q is read as %+v, %v", damaged, got, err)
 			}
 		}
@@ -68,7 +73,7 @@ func TestKeys(t *testing.T) {
 		`{"by-id":{"1":{"LAST":1}}}`:          `the unknown key "by-id.1.LAST"`,
 		`{"name":"a","name":"b"}`:             `twice the key "name"`,
 		`{"by-id":{"1":{},"1":{"last":1}}}`:   `twice the key "by-id.1"`,
-		`{"name":"a","checksum":"0a1b2c3d"}`:  `the unknown key "checksum"`,
+		`{"name":"a","checksum":"0a1b2c3d"}`:  "its checksum is wrong",
 		`{"name":"a"}{"name":"b"}`:            "line 1: invalid character",
 		"{\n\"name\":\"a\",\n}":               "line 2: invalid character ','",
 		`{"name":5}`:                          `"name" has a value of the wrong type`,

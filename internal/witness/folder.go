@@ -13,7 +13,6 @@ import (
 
 	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/filelock"
-	"github.com/urbd/urbd/internal/jsonform"
 	"github.com/urbd/urbd/internal/stored"
 	"github.com/urbd/urbd/internal/witness/link"
 )
@@ -97,9 +96,6 @@ func (f Folder) registered(site link.Number) (all []link.Number, err error) {
 func (f Folder) sites() ([]siteEntry, error) {
 	var list siteList
 	err := sitesFile.Read(f.sitesPath(), &list)
-	if refusal, ok := errors.AsType[*stored.Error](err); ok && !refusal.IsOfLaterRelease {
-		list, err = f.reformattedSites(err)
-	}
 	for i := range list.Sites {
 		s := &list.Sites[i]
 		if s.token, err = link.ParseToken(s.Token); err != nil {
@@ -107,25 +103,6 @@ func (f Folder) sites() ([]siteEntry, error) {
 		}
 	}
 	return list.Sites, err
-}
-
-// reformattedSites reads a file of sites that a JSON tool has laid out anew. A new start would cost every site its witness,
-// so the file is accepted if its values still fit its checksum. refusal is the error for any other file.
-func (f Folder) reformattedSites(refusal error) (siteList, error) {
-	type checked struct {
-		Checksum string      `json:"checksum"`
-		Sites    []siteEntry `json:"sites"`
-	}
-	var found, due checked
-	text, err := sitesFile.ReadBytes(f.sitesPath())
-	if err != nil || jsonform.Unmarshal(text, &found) != nil || found.Checksum == "" {
-		return siteList{}, refusal
-	}
-	text, err = sitesFile.Encode(siteList{found.Sites})
-	if err != nil || jsonform.Unmarshal(text, &due) != nil || due.Checksum != found.Checksum {
-		return siteList{}, sitesFile.Refuse(f.sitesPath(), errors.New("its checksum is wrong, so it is damaged or was edited"))
-	}
-	return siteList{found.Sites}, nil
 }
 
 // create makes the folder if it is missing.
