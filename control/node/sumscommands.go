@@ -45,7 +45,8 @@ func succeedWith(text string) control.Result {
 // measureForSums returns what the disk would offer with checksums, or says why it cannot have them as it is.
 func (r *resource) measureForSums(v *volume, b *bind.Backing) (*replication.Capacity, control.Result) {
 	if why := b.WhyNoSums(); why != "" {
-		return nil, control.Fail(genl.ErrInvalidRequest, "%s cannot keep checksums, because %s.", b.Data.Path(), why)
+		return nil, control.Fail(genl.ErrInvalidRequest, "%s cannot keep checksums, because %s. Scrubs still compare its blocks with the other disks, "+
+			"and dm-integrity below the disk can stand in for checksums.", b.Data.Path(), why)
 	}
 	needs := r.needsOf(v)
 	k, err := b.Capacity(b.MD.Super.Ring, needs)

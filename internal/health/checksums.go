@@ -46,8 +46,11 @@ func (j *judge) checksums(v *volume) {
 	switch {
 	case c == nil && (v.Info.DiskState < genl.Inconsistent || lacksFacts(j)):
 		return
+	case c == nil && v.Disk != nil && v.Disk.MetaDev != v.Disk.BackingDev:
+		j.note("%s keeps no checksums, so only a scrub finds corruption. It cannot have them with a separate meta disk, but dm-integrity below it can stand in.", text)
+		return
 	case c == nil:
-		j.note("%s keeps no checksums, so only a scrub finds its rot. 'urbdadm checksums %s --add' adds them.", text, v.target())
+		j.note("%s keeps no checksums, so only a scrub finds corruption. 'urbdadm checksums %s --add' adds them, or says what is in the way.", text, v.target())
 		return
 	case c.IsCounting:
 		text += " keeps checksums, which the daemon is counting."

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os/exec"
 	"slices"
 	"strings"
 
@@ -54,11 +55,21 @@ func (c *command) changeOn(host, mode string) int {
 	}
 	ssh := remote.SSH(context.Background(), host, remote.Lasting, args...)
 	ssh.Stdout, ssh.Stderr = c.Out, c.Err
-	if ssh.Run() != nil { // ssh or the node has said why.
-		fmt.Fprintf(c.Err, "%s is not done. Run there: urbdadm %s\n", host, strings.Join(args, " "))
-		return verb.ExitFailed
+	err := ssh.Run()
+	if err == nil {
+		return 0
 	}
-	return 0
+	fmt.Fprintln(c.Err, notDone(host, args, err))
+	return verb.ExitFailed
+}
+
+// notDone advises to run the command on the node only if ssh has not got it there. A node that has refused has named the
+// next step itself, and would refuse again.
+func notDone(host string, args []string, err error) string {
+	if exit, is := errors.AsType[*exec.ExitError](err); is && exit.ExitCode() == verb.ExitFailed {
+		return host + " is not done, for the reason above."
+	}
+	return fmt.Sprintf("%s is not done. Run there: urbdadm %s", host, strings.Join(args, " "))
 }
 
 // changeHere changes each disk of this node, and goes on after a refusal.
