@@ -14,6 +14,8 @@ template:
       app.kubernetes.io/name: urbd-csi-guard
       app.kubernetes.io/instance: {{ .Release.Name | quote }}
       sidecar.istio.io/inject: "false"
+    # A guard is not marked safe-to-evict. The Cluster Autoscaler would then remove idle nodes with copies, and would add
+    # none for their rebuild.
     annotations:
       linkerd.io/inject: disabled
   spec:
