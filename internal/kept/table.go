@@ -116,6 +116,7 @@ var (
 	NotifyBook     = add(Row{Root: VarLib, Pattern: "notify-book.json"})
 	NotifyBookCopy = add(Row{Root: Run, Pattern: "notify-book.json"})
 	NotifyStatus   = add(Row{Root: Run, Pattern: "notify-status.json"})
+	NotifySocket   = add(Row{Root: Run, Pattern: "notify.sock"})
 
 	_ = addAll(Run, "absent-handlers.json", "adjust.lock", "admin.next", "admin.sock", "connected.json", "crash", "crash.last", "handlers.sock",
 		"lock", "max_parallel_resyncs", "namespaces.json", "probe.sock", "supervisor.sock", "upgrade.sock", "views.sock",

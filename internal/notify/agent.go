@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"reflect"
 	"time"
@@ -16,6 +15,7 @@ import (
 	"github.com/urbd/urbd/internal/proc/systemd"
 	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/internal/remote"
+	"github.com/urbd/urbd/internal/unixsock"
 )
 
 // step is what a node is asked to do.
@@ -131,22 +131,22 @@ func stop(ctx context.Context) error {
 	return notifyfile.RemoveStatus()
 }
 
+// test has the unit send the test. This process belongs to a login, which may reach what the unit cannot.
 func test(ctx context.Context, r *reply) error {
 	s, err := notifyfile.Read(notifyfile.Path())
 	if err != nil {
 		return err
 	}
-	node, err := os.Hostname()
-	if err != nil {
-		return err
+	ctx, cancel := context.WithTimeout(ctx, teller.TestTimeout)
+	defer cancel()
+	var result teller.TestResult
+	if err := unixsock.Call(ctx, socketPath(), struct{}{}, &result); err != nil {
+		return fmt.Errorf("the unit urbd-notify has sent no test (%w). Run 'systemctl restart urbd-notify' there", err)
 	}
-	for _, w := range teller.Ways(s) {
-		var failure string
-		if err := w.Send(ctx, teller.Test(node)); err != nil {
-			failure = teller.Explain(err)
-		}
-		r.Failures = append(r.Failures, failure)
+	if !reflect.DeepEqual(result.Settings, s) {
+		return errors.New("the unit urbd-notify still has earlier settings, and has sent the test by those. Run 'systemctl restart urbd-notify' there")
 	}
+	r.Failures = result.Failures
 	return nil
 }
 
@@ -163,5 +163,6 @@ func remove(ctx context.Context) error {
 			return err
 		}
 	}
-	return errors.Join(atomicfile.RemoveVolatile(bookCopyPath()), atomicfile.Remove(bookPath()), atomicfile.Remove(notifyfile.Path()))
+	return errors.Join(atomicfile.RemoveVolatile(socketPath()), atomicfile.RemoveVolatile(bookCopyPath()),
+		atomicfile.Remove(bookPath()), atomicfile.Remove(notifyfile.Path()))
 }

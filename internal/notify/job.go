@@ -9,6 +9,7 @@ import (
 
 	"github.com/urbd/urbd/internal/notify/notifyfile"
 	"github.com/urbd/urbd/internal/notify/teller"
+	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/internal/remote"
 )
 
@@ -27,6 +28,10 @@ type node struct {
 }
 
 func (n *node) ask(q request) error {
+	// An agent of 0.6 would drop these settings without a word.
+	if s := q.Settings; s != nil && (s.Format != "" || s.Proxy != "") && n.Level <= release.Level06 {
+		return fmt.Errorf("%s runs urbd %v, which knows neither --format nor --proxy-file. Install %v there", n.Host, n.Level, release.Current)
+	}
 	n.reply = reply{}
 	return n.Ask(q, &n.reply)
 }
@@ -65,6 +70,7 @@ func (j *Job) Set(s *notifyfile.Settings) error {
 	if err := j.change(request{Do: stepInstall, Settings: s}); err != nil || j.DryRun {
 		return err
 	}
+	fmt.Fprint(j.Out, teller.DescribeURL(s))
 	fmt.Fprintln(j.Out, "'urbdadm notify test' has each node send a test.")
 	return nil
 }
@@ -129,11 +135,13 @@ func (j *Job) Show() error {
 	case j.nodes[0].Settings == nil:
 		fmt.Fprintln(j.Out, "'urbdadm help notify' says how to set them up.")
 	}
+	fmt.Fprint(j.Out, teller.DescribeURL(j.nodes[0].Settings))
 	return nil
 }
 
-// Test has each node send a test by each of its ways.
+// Test has the unit of each node send a test by each of its ways.
 func (j *Job) Test() error {
+	var advice string
 	isWell := j.onEach(func(n *node) bool {
 		if n.Settings == nil {
 			fmt.Fprintf(j.Out, "%s sends no messages. Run 'urbdadm notify' with --mail, --url-file or --program.\n", n.Host)
@@ -147,17 +155,23 @@ func (j *Job) Test() error {
 			fmt.Fprintf(j.Out, "%v.\n", err)
 			return false
 		}
+		if n.Level <= release.Level06 {
+			fmt.Fprintf(j.Out, "%s runs urbd %v, which sends the test from a login. Its unit may fail where the test succeeds.\n", n.Host, n.Level)
+		}
 		isWell := true
 		for i, w := range teller.Ways(n.Settings) {
 			if i < len(n.Failures) && n.Failures[i] != "" {
 				fmt.Fprintf(j.Out, "%s could not send a test %s: %s.\n", n.Host, w.Name, n.Failures[i])
-				isWell = false
+				isWell, advice = false, teller.ProxyAdvice(n.Settings)
 			} else {
 				fmt.Fprintf(j.Out, "%s has sent a test %s.\n", n.Host, w.Name)
 			}
 		}
 		return isWell
 	})
+	if advice != "" {
+		fmt.Fprintln(j.Out, advice)
+	}
 	if !isWell {
 		return errors.New("the test has failed. Correct what is listed above, and repeat it")
 	}

@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"sync"
 	"time"
@@ -22,6 +24,7 @@ import (
 	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/internal/remote"
 	"github.com/urbd/urbd/internal/service/servicefile"
+	"github.com/urbd/urbd/internal/unixsock"
 )
 
 // This file is the unit.
@@ -35,6 +38,7 @@ const (
 
 func bookPath() string     { return kept.NotifyBook.Path(folders.VarLib) }
 func bookCopyPath() string { return kept.NotifyBookCopy.Path(folders.Run) }
+func socketPath() string   { return kept.NotifySocket.Path(folders.Run) }
 
 // A Notifier is the unit of one node.
 type Notifier struct {
@@ -54,6 +58,7 @@ func (n *Notifier) Run(ctx context.Context, s *notifyfile.Settings) error {
 	t := &teller.Teller{Node: n.Node, Period: n.Period, Path: bookPath(), Log: n.Log, Ask: n.askPeers,
 		Show: func(book []byte) error { return volatile.WriteBytes(bookCopyPath(), book) }}
 	t.Load(bookCopyPath(), bookPath())
+	defer n.serveTests(ctx, s)()
 	ways := teller.Ways(s)
 	n.writeStatus(t.Failures(ways))
 	for {
@@ -65,6 +70,17 @@ func (n *Notifier) Run(ctx context.Context, s *notifyfile.Settings) error {
 			return notifyfile.RemoveStatus()
 		}
 	}
+}
+
+// serveTests answers "notify test". A unit that cannot do so still sends the real messages.
+func (n *Notifier) serveTests(ctx context.Context, s *notifyfile.Settings) (stop func()) {
+	_ = os.MkdirAll(filepath.Dir(socketPath()), 0o755) // The daemon may never have run. Serve fails if the folder is missing.
+	stop, err := unixsock.Serve(socketPath(), func(struct{}) teller.TestResult { return teller.SendTest(ctx, n.Node, s) })
+	if err != nil {
+		n.Log.Warn().Err(err).Msg("'urbdadm notify test' cannot reach this unit")
+		return func() {}
+	}
+	return stop
 }
 
 func (n *Notifier) writeStatus(failures []string) {

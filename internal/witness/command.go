@@ -14,11 +14,11 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
-	"text/tabwriter"
 
 	"github.com/rs/zerolog"
 	"golang.org/x/sys/unix"
 
+	"github.com/urbd/urbd/internal/notify/notifyfile"
 	"github.com/urbd/urbd/internal/witness/link"
 )
 
@@ -33,7 +33,7 @@ A witness is the third vote for pairs of servers. It needs one port and one
 folder, and never sees their data. At its first start it prints the token of
 the site "default", which 'urbdadm init' and 'urbdadm apply' take.
 
-These commands work whether the witness runs or not:
+These commands work whether the witness runs or not, except for "notify test":
   token    prints the token of a site, and makes the site if it is new
   revoke   removes a site with its token and its votes
   call     has the witness dial these servers of a site, which cannot dial it
@@ -66,7 +66,7 @@ type Command struct {
 	folder                      Folder
 	listen, logFormat, logLevel string
 	siteLimit                   int
-	notifyOptions               notifyOptions
+	notifyOptions               notifyfile.Options
 	isFolderNamed               bool
 }
 
@@ -76,8 +76,8 @@ func (c *Command) Run(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	if c.notifyOptions.areGiven() && (len(words) == 0 || words[0] != "notify") {
-		return errors.New("--mail, --url-file and --program belong to 'urbd witness notify'. Nothing was done")
+	if c.notifyOptions.AreGiven() && (len(words) == 0 || words[0] != "notify") {
+		return errors.New("--mail, --url-file, --format, --proxy-file and --program belong to 'urbd witness notify'. Nothing was done")
 	}
 	if len(words) == 0 {
 		return c.serve(ctx)
@@ -127,7 +127,8 @@ func (c *Command) parse(args []string) (words []string, err error) {
 	f.IntVar(&c.siteLimit, "site-limit", DefaultSiteLimit, "A site may have this `number` of volumes.")
 	f.StringVar(&c.logFormat, "log-format", "console", "Write the log as json, or as console for people to read.")
 	f.StringVar(&c.logLevel, "log-level", "info", "Log from this level on: debug, info, warn or error.")
-	c.notifyOptions.addTo(f)
+	c.notifyOptions = notifyfile.Options{}
+	addNotifyOptions(f, c.notifyOptions)
 	for err = f.Parse(args); err == nil && f.NArg() > 0; err = f.Parse(f.Args()[1:]) {
 		words = append(words, f.Arg(0))
 	}
@@ -235,35 +236,6 @@ func (c *Command) revoke(site string) error {
 	err := c.folder.Revoke(site)
 	if err == nil {
 		fmt.Fprintf(c.Err, "The token of %s is revoked. Its resources have no witness until 'urbdadm apply --witness' gives them one.\n", site)
-	}
-	return err
-}
-
-func (c *Command) list() error {
-	sites, err := c.folder.sites()
-	if err != nil {
-		return err
-	}
-	table := tabwriter.NewWriter(c.Out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "SITE\tRESOURCE\tID\tSERVERS\tVOLUMES")
-	for _, s := range sites {
-		numbers, unread := c.folder.registered(s.token.Site())
-		err = errors.Join(err, unread)
-		if len(numbers) == 0 {
-			fmt.Fprintf(table, "%s\t-\t-\t-\t-\n", s.Name)
-		}
-		for _, n := range numbers {
-			var r registration
-			err = errors.Join(err, registrationFile.Read(c.folder.registrationPath(s.token.Site(), n), &r))
-			name := strconv.Quote(r.Name) // A site has chosen it, and the terminal is the operator's.
-			fmt.Fprintf(table, "%s\t%s\t%v\t%d\t%d\n", s.Name, name[1:len(name)-1], n, len(r.Servers), len(r.volumes()))
-		}
-	}
-	err = errors.Join(err, table.Flush())
-	for _, s := range sites {
-		if len(s.Calls) > 0 {
-			fmt.Fprintf(c.Out, "For %s the witness dials %s.\n", s.Name, strings.Join(s.Calls, ", "))
-		}
 	}
 	return err
 }

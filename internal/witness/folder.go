@@ -21,6 +21,7 @@ import (
 //
 //	sites.json                            the sites and their tokens. Only commands change it, and a running witness follows
 //	notify.json, notify-book.json         where messages go, and which have been sent (messages.go)
+//	witness.sock                          where commands reach the witness while it runs (admin.go)
 //	site-NUMBER/barred.json               the resources whose keys have been replaced
 //	site-NUMBER/resources/NUMBER.json     a registration
 //	site-NUMBER/votes/NUMBER/             the votes of that resource (package votes)

@@ -2,7 +2,6 @@ package witness
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"flag"
 	"fmt"
@@ -10,7 +9,6 @@ import (
 	"path/filepath"
 	"reflect"
 	"slices"
-	"sync/atomic"
 
 	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/notify/news"
@@ -30,28 +28,26 @@ func machineName() string {
 	return name
 }
 
-// notifyOptions are the values of the options that name ways to send.
-type notifyOptions struct{ mail, urlFiles, programs []string }
-
-func (o *notifyOptions) addTo(f *flag.FlagSet) {
-	add := func(values *[]string, name, help string) {
-		f.Func(name, help, func(value string) error { *values = append(*values, value); return nil })
+// addNotifyOptions has the flags collect their values in o.
+func addNotifyOptions(f *flag.FlagSet, o notifyfile.Options) {
+	add := func(name, help string) {
+		f.Func(name, help, func(value string) error { o[name] = append(o[name], value); return nil })
 	}
-	add(&o.mail, "mail", "With notify, send mail to this `address` through sendmail. It may be repeated.")
-	add(&o.urlFiles, "url-file", "With notify, post JSON to the URL in this `file`, or with - to the one on standard input.")
-	add(&o.programs, "program", "With notify, run the program with this whole `path`, with JSON on its standard input.")
+	add("mail", "With notify, send mail to this `address` through sendmail. It may be repeated.")
+	add("url-file", "With notify, post to the URL in this `file`, or with - to the one on standard input.")
+	add("format", "With notify, post this `format`: "+notifyfile.FormatNames()+". The default follows from the URL.")
+	add("proxy-file", "With notify, reach the URL through the proxy in this `file`, or with - through the one on standard input.")
+	add("program", "With notify, run the program with this whole `path`, with JSON on its standard input.")
 }
-
-func (o *notifyOptions) areGiven() bool { return len(o.mail)+len(o.urlFiles)+len(o.programs) > 0 }
 
 // notify returns what the command does with the words after "notify". The file of the URL is read now, by the user who has
 // typed the command, and the rest is done as the owner of the folder.
 func (c *Command) notify(words []string) (run func() error, _ error) {
-	switch o := &c.notifyOptions; {
-	case o.areGiven() && len(words) == 0:
-		s, err := notifyfile.FromOptions(o.mail, o.urlFiles, o.programs, os.Stdin)
+	switch {
+	case c.notifyOptions.AreGiven() && len(words) == 0:
+		s, err := c.notifyOptions.Settings(os.Stdin)
 		return func() error { return c.setMessages(s) }, err
-	case o.areGiven():
+	case c.notifyOptions.AreGiven():
 	case len(words) == 0:
 		return c.showMessages, nil
 	case slices.Equal(words, []string{"test"}):
@@ -80,7 +76,7 @@ func (c *Command) showMessages() error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(c.Out, "The witness sends %s.\n", teller.Describe(s))
+	fmt.Fprintf(c.Out, "The witness sends %s.\n%s", teller.Describe(s), teller.DescribeURL(s))
 	t := &teller.Teller{}
 	t.Load(c.folder.bookPath())
 	for _, failure := range t.Failures(teller.Ways(s)) {
@@ -89,17 +85,28 @@ func (c *Command) showMessages() error {
 	return err
 }
 
+// testMessages has the running witness send the test, because its unit allows less than an administrator's shell.
 func (c *Command) testMessages() error {
 	s, err := notifyfile.Read(c.folder.settingsPath())
 	if s == nil {
 		return cmp.Or(err, errors.New("the witness sends no messages. Run 'urbd witness notify' with --mail, --url-file or --program"))
 	}
-	for _, w := range teller.Ways(s) {
-		if failure := w.Send(context.Background(), teller.Test(machineName())); failure != nil {
-			err = errors.Join(err, fmt.Errorf("a test could not be sent %s: %s", w.Name, teller.Explain(failure)))
+	reply, err := c.folder.askWitness(adminRequest{SendTest: true}, teller.TestTimeout)
+	if err != nil {
+		return fmt.Errorf("no test was sent, because the witness does not answer (%w). Start it, or restart it if it is of an earlier release", err)
+	}
+	if !reflect.DeepEqual(reply.Test.Settings, s) {
+		return errors.New("the witness cannot read these settings, and so does not use them. Its log says why")
+	}
+	for i, w := range teller.Ways(s) {
+		if failure := reply.Test.Failures[i]; failure != "" {
+			err = errors.Join(err, fmt.Errorf("a test could not be sent %s: %s", w.Name, failure))
 		} else {
 			fmt.Fprintf(c.Out, "A test was sent %s.\n", w.Name)
 		}
+	}
+	if advice := teller.ProxyAdvice(s); err != nil && advice != "" {
+		fmt.Fprintln(c.Err, advice)
 	}
 	return err
 }
@@ -111,14 +118,14 @@ type audience struct {
 }
 
 // readAudience keeps the last audience while the folder fails, because that is what has to be told.
-func (w *Witness) readAudience(into *atomic.Pointer[audience]) {
+func (w *Witness) readAudience() {
 	s, err := notifyfile.Read(w.Folder.settingsPath())
 	if err != nil {
 		w.strayLog.Error().Err(err).Msg("the settings of the messages cannot be read")
 	} else if _, err := os.Stat(w.Folder.sitesPath()); s == nil && err == nil {
-		into.Store(&audience{})
+		w.audience.Store(&audience{})
 	} else if sites, err := w.Folder.sites(); s != nil && err == nil {
-		into.Store(&audience{s, sites})
+		w.audience.Store(&audience{s, sites})
 	}
 }
 
@@ -126,33 +133,32 @@ func (w *Witness) readAudience(into *atomic.Pointer[audience]) {
 func (w *Witness) sendMessages() {
 	t := &teller.Teller{Node: machineName(), Period: cmp.Or(w.MessagePeriod, teller.DefaultPeriod), Path: w.Folder.bookPath(), Log: w.Log}
 	t.Load(t.Path)
-	var latest atomic.Pointer[audience]
-	latest.Store(&audience{})
-	w.readAudience(&latest)
-	before := latest.Load().settings
+	w.readAudience()
+	before := w.audience.Load().settings
 	w.tasks.Go(func() {
 		for pause.For(w.life, t.Period) == nil {
-			w.readAudience(&latest)
+			w.readAudience()
 		}
 	})
 	for pause.For(w.life, t.Period) == nil { // The first pause lets the servers connect.
-		a := latest.Load()
+		a := w.audience.Load()
 		ways := teller.Ways(a.settings)
 		if a.settings != nil || before != nil {
 			t.Round(w.life, ways, w.look(a.sites))
 		}
 		if !reflect.DeepEqual(a.settings, before) {
-			w.sendTest(ways)
+			w.announce(a.settings)
 		}
 		before = a.settings
 	}
 }
 
-// sendTest shows whether the ways work from within the witness's unit, which allows less than an administrator's shell.
-func (w *Witness) sendTest(ways []teller.Way) {
-	for _, way := range ways {
-		if err := way.Send(w.life, teller.Test(machineName())); err != nil {
-			w.Log.Error().Str("error", teller.Explain(err)).Msg("a test could not be sent " + way.Name)
+// announce sends a test by new settings.
+func (w *Witness) announce(s *notifyfile.Settings) {
+	ways := teller.Ways(s)
+	for i, failure := range teller.SendTest(w.life, machineName(), s).Failures {
+		if failure != "" {
+			w.Log.Error().Str("error", failure).Msg("a test could not be sent " + ways[i].Name)
 		}
 	}
 }

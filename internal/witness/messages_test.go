@@ -53,13 +53,16 @@ func TestMessagesOfADarkSiteAndALostFolder(t *testing.T) {
 	if out := must(command("notify", "--url-file", urlFile)); !strings.Contains(out, "sends messages to the URL") || strings.Contains(out, "s3cr3t") {
 		t.Errorf("the command says %q", out)
 	}
-	must(command("notify", "test"))
-	expect("test")
+	if _, err := command("notify", "test"); err == nil || !strings.Contains(err.Error(), "the witness does not answer") {
+		t.Errorf("a test without a witness: %v", err)
+	}
 
 	r := newRig(t, Config{Folder: folder, MessagePeriod: 10 * time.Millisecond})
 	expect("CRITICAL: site-dark (shop)")
 	r.link(key, demo(0))
 	expect("ended: site-dark (shop)")
+	must(command("notify", "test"))
+	expect("test")
 
 	must(0, os.WriteFile(urlFile, []byte(hook.URL+"/other\n"), 0o600))
 	must(command("notify", "--url-file", urlFile))

@@ -43,6 +43,9 @@ type Witness struct {
 	strayLog zerolog.Logger // For what anybody can cause.
 
 	folderTrouble atomic.Value // The string that FolderTrouble returns.
+	audience      atomic.Pointer[audience]
+
+	stopAdmin func() // It closes the socket for commands.
 
 	life context.Context
 	end  context.CancelFunc
@@ -66,6 +69,8 @@ func Open(c Config) (*Witness, error) {
 	w := &Witness{Config: c, lock: lock, reloading: make(chan struct{}, 1), sites: map[link.Number]*site{}, lobby: lobby{seats: lobbySeats(), parties: map[partyKey]*party{}},
 		strayLog: c.Log.Sample(&zerolog.BurstSampler{Burst: 1, Period: time.Minute})}
 	w.life, w.end = context.WithCancel(context.Background())
+	w.audience.Store(&audience{})
+	w.stopAdmin = w.serveAdmin()
 	if err := w.reload(); err != nil {
 		w.Close()
 		return nil, err
@@ -83,6 +88,7 @@ func lobbySeats() int {
 // Close ends all links, and gives the folder up. Serve must have returned.
 func (w *Witness) Close() {
 	w.end()
+	w.stopAdmin()
 	w.tasks.Wait()
 	for _, s := range w.allSites() {
 		s.stop()

@@ -198,6 +198,16 @@ func (e *entry) owe(level Level) {
 	}
 }
 
+// HasOpenFindings reports whether a finding that is news, or has been, still lasts.
+func (l *Ledger) HasOpenFindings(now Time) bool {
+	for _, e := range l.Entries {
+		if e.Count == 0 && (e.Owed > OK || e.Told.isOpen()) && !e.Any.isOver(now, l.Period) {
+			return true
+		}
+	}
+	return false
+}
+
 // Change says why an item is in a message.
 type Change string
 

@@ -5,15 +5,14 @@
 package notifyfile
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"net/mail"
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 	"unicode"
@@ -24,6 +23,7 @@ import (
 	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/folders"
 	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/internal/stored"
 )
 
@@ -43,44 +43,42 @@ var (
 // Settings say where messages go. Each message takes all ways that are set.
 type Settings struct {
 	Mail    []string `json:"mail,omitempty"`
-	URL     string   `json:"url,omitempty"` // It may have a token, so no text for people may have any part of it.
+	URL     string   `json:"url,omitempty"`    // It may have a token, so no text for people may have any part of it.
+	Format  Format   `json:"format,omitempty"` // It is empty if the URL decides. Release 0.6 refuses this key and the next.
+	Proxy   string   `json:"proxy,omitempty"`  // It is as secret as the URL.
 	Program string   `json:"program,omitempty"`
 }
 
-// FromOptions returns the settings for all values of --mail, --url-file and --program.
-func FromOptions(mail, urlFiles, programs []string, in io.Reader) (s *Settings, err error) {
-	if len(urlFiles) > 1 || len(programs) > 1 {
-		return nil, errors.New("only --mail may be repeated: give one URL and one program at most")
-	}
-	s = &Settings{Mail: mail, Program: strings.Join(programs, "")}
-	if len(urlFiles) == 1 {
-		if s.URL, err = readURL(urlFiles[0], in); err != nil {
-			return nil, err
-		}
-	}
-	return s, s.Check()
+// A Format is the kind of body that a URL gets.
+type Format string
+
+// The formats.
+const (
+	JSON         Format = "json"
+	Slack        Format = "slack"
+	Discord      Format = "discord"
+	Teams        Format = "teams"
+	GoogleChat   Format = "google-chat"
+	Gotify       Format = "gotify"
+	Ntfy         Format = "ntfy"
+	Healthchecks Format = "healthchecks"
+)
+
+var formats = []string{string(JSON), string(Slack), string(Discord), string(Teams), string(GoogleChat), string(Gotify), string(Ntfy), string(Healthchecks)}
+
+// FormatNames lists the formats for a sentence.
+func FormatNames() string { return prose.List(formats, "or") }
+
+// isURL reports whether text is a whole URL with one of some schemes.
+func isURL(text string, schemes ...string) bool {
+	u, err := url.Parse(text)
+	return err == nil && slices.Contains(schemes, u.Scheme) && u.Hostname() != "" && isPlain(text) && !strings.Contains(text, " ")
 }
 
-// readURL returns the URL that a file has. The name "-" stands for in.
-func readURL(name string, in io.Reader) (string, error) {
-	if strings.Contains(name, "://") {
-		return "", errors.New("other users can read a command line, and a URL may have a token. Write the URL into a file, and give that to --url-file")
-	}
-	if name != "-" {
-		file, err := os.Open(name)
-		if err != nil {
-			return "", fmt.Errorf("--url-file: %w", errors.Unwrap(err)) // The name may be a URL that lacks its beginning.
-		}
-		defer file.Close()
-		in = file
-	}
-	const longest = 8192
-	line, err := bufio.NewReaderSize(in, longest).ReadSlice('\n')
-	text := strings.TrimSpace(strings.TrimPrefix(string(line), "\ufeff"))
-	if err != nil && !errors.Is(err, io.EOF) || text == "" {
-		return "", errors.New("--url-file has no URL. Write it into the first line of the file")
-	}
-	return text, nil
+// isProxy refuses a URL that goes on after its port, because that is how a password with a # or a / is misread.
+func isProxy(text string) bool {
+	_, address, _ := strings.Cut(text, "://")
+	return isURL(text, "http", "https", "socks5", "socks5h") && !strings.ContainsAny(strings.TrimSuffix(address, "/"), "/?#")
 }
 
 func isPlain(text string) bool {
@@ -102,10 +100,17 @@ func (s *Settings) Check() error {
 			return fmt.Errorf("%.80q is no mail address. Write it like root or ops@example.org, and repeat --mail for each address", to)
 		}
 	}
-	if s.URL != "" {
-		if u, err := url.Parse(s.URL); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || !isPlain(s.URL) || strings.Contains(s.URL, " ") {
-			return errors.New("the URL cannot be used. Write it like https://example.org/hook")
-		}
+	if s.URL != "" && !isURL(s.URL, "http", "https") {
+		return errors.New("the URL cannot be used. Write it like https://example.org/hook, without blanks")
+	}
+	if s.URL == "" && (s.Format != "" || s.Proxy != "") {
+		return errors.New("--format and --proxy-file are only for a URL: give --url-file too")
+	}
+	if s.Format != "" && !slices.Contains(formats, string(s.Format)) {
+		return fmt.Errorf("that format is unknown. Choose %s", FormatNames())
+	}
+	if s.Proxy != "" && !isProxy(s.Proxy) {
+		return errors.New("the proxy cannot be used. Write it like http://proxy.example.org:3128 or http://USER:PASSWORD@HOST:PORT, with %23 for # and %2F for / in a password")
 	}
 	if s.Program != "" && (!filepath.IsAbs(s.Program) || !isPlain(s.Program)) {
 		return fmt.Errorf("%.80q is no whole path of a program. Give one such as /usr/local/bin/page, without arguments", s.Program)

@@ -9,25 +9,25 @@ import (
 
 func TestOptions(t *testing.T) {
 	for _, to := range []string{"", "-oQ/tmp", "|program", "/etc/file", ":include:list", "a@b\nBcc: c@d", "a b", "a@b,c@d", "Ann <a@b>"} {
-		if _, err := FromOptions([]string{to}, nil, nil, nil); err == nil {
+		if _, err := (Options{"mail": {to}}).Settings(nil); err == nil {
 			t.Errorf("%q is taken for an address", to)
 		}
 	}
 	for _, c := range [][2]string{{"-", ""}, {"-", "ftp://host/TOKEN"}, {"-", "host/TOKEN"}, {"-", "http://host/%zzTOKEN"}, {"-", "http://host/a TOKEN"},
 		{"-", "http://host/" + strings.Repeat("TOKEN", 2000)}, {"https://host/TOKEN", ""}, {"host/TOKEN", ""}} {
-		if _, err := FromOptions(nil, c[:1], nil, strings.NewReader(c[1])); err == nil || strings.Contains(err.Error(), "TOKEN") {
+		if _, err := (Options{"url-file": c[:1]}).Settings(strings.NewReader(c[1])); err == nil || strings.Contains(err.Error(), "TOKEN") {
 			t.Errorf("%.40q: %v", c, err)
 		}
 	}
 	for _, programs := range [][]string{{"page"}, {""}, {"/a\nb"}, {"/a", "/b"}} {
-		if _, err := FromOptions(nil, nil, programs, nil); err == nil {
+		if _, err := (Options{"program": programs}).Settings(nil); err == nil {
 			t.Errorf("%q is taken for a program", programs)
 		}
 	}
 }
 
 func TestOnlyTheOwnerReadsTheSettings(t *testing.T) {
-	s, err := FromOptions([]string{"root", "a+b@example.org"}, []string{"-"}, []string{"/bin/page"}, strings.NewReader("\ufeffhttps://u:p@example.org/a?b=c\r\nmore"))
+	s, err := Options{"mail": {"root", "a+b@example.org"}, "url-file": {"-"}, "program": {"/bin/page"}}.Settings(strings.NewReader("\ufeffhttps://u:p@example.org/a?b=c\r\n"))
 	path := t.TempDir() + "/urbd.d/notify.json"
 	if err != nil || s.URL != "https://u:p@example.org/a?b=c" || Write(path, s) != nil {
 		t.Fatalf("%+v: %v", s, err)

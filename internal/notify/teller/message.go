@@ -2,6 +2,7 @@ package teller
 
 import (
 	"fmt"
+	"sort"
 	"strings"
 	"unicode"
 
@@ -9,13 +10,16 @@ import (
 	"github.com/urbd/urbd/internal/prose"
 )
 
-// A Message is what is sent. A URL and a program get it as JSON.
+// A Message is what is sent. A program gets it as JSON, and so does a URL with that format.
 type Message struct {
 	Node    string `json:"node"`
 	Level   string `json:"level"` // That of the worst news, where an end counts as ok.
 	Subject string `json:"subject"`
 	Text    string `json:"text"` // It begins with the subject, because chat servers show only this field.
 	News    []Item `json:"news"`
+
+	isTest          bool
+	hasOpenFindings bool // Some node has a finding that lasts, whether it is among the news or not.
 }
 
 // An Item is one piece of news in a message.
@@ -47,7 +51,34 @@ func plain(node string, level news.Level, headline, body string) Message {
 
 // Test returns the message that an administrator asks for.
 func Test(node string) Message {
-	return plain(node, news.OK, "test", "This is a test. Messages of this machine reach you.\n")
+	m := plain(node, news.OK, "test", "This is a test. Messages of this machine reach you.\n")
+	m.isTest = true
+	return m
+}
+
+// withoutSubject returns the message's text, or a shortened one, for a receiver that shows the subject by itself.
+func (m Message) withoutSubject(text string) string {
+	return strings.TrimPrefix(text, m.Subject+"\n\n")
+}
+
+// shortened returns the text, or as much of it as fits. A text that is cut begins with the headlines, so that the details of
+// the first news do not crowd out the others.
+func (m Message) shortened(fits func(string) bool) string {
+	if fits(m.Text) {
+		return m.Text
+	}
+	var headlines string
+	if len(m.News) > 1 {
+		for _, i := range m.News[:min(len(m.News), mostInText)] {
+			headlines += oneLine(i.headline(), 200) + "\n"
+		}
+		headlines += "\n"
+	}
+	whole := []rune(m.Subject + "\n\n" + headlines + m.withoutSubject(m.Text))
+	cut := func(length int) string {
+		return string(whole[:length]) + "...\n\nThe rest is cut off. 'urbdadm health' shows what is wrong now.\n"
+	}
+	return cut(sort.Search(len(whole), func(length int) bool { return !fits(cut(length + 1)) }))
 }
 
 // compose returns the message for the result of Ledger.Due.

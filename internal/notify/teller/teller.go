@@ -4,6 +4,7 @@ package teller
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,7 +44,7 @@ type Teller struct {
 	Period time.Duration
 	Path   string // The file in which the book outlasts a reboot.
 	Log    zerolog.Logger
-	// Ask returns the other nodes that answer. It is not called while all is well, and may be nil.
+	// Ask returns the other nodes that answer. While all is well, it is called only for a heartbeat. It may be nil.
 	Ask func(context.Context) []Peer
 	// Show gets the book whenever it has changed, for the other nodes. It may be nil.
 	Show func(book []byte) error
@@ -52,6 +53,8 @@ type Teller struct {
 	shown  []byte
 	saved  []byte
 	saving chan error // It is not nil while a write is under way.
+
+	heartbeatAt news.Time // When the next heartbeat is due. Settings have at most one way that needs any.
 }
 
 // Now returns the date as a ledger has it.
@@ -73,7 +76,7 @@ func (t *Teller) Load(paths ...string) {
 // Round takes one look, and sends what is due by each way.
 func (t *Teller) Round(ctx context.Context, ways []Way, look news.Look) {
 	now, period := Now(), news.Time(t.Period.Milliseconds())
-	ledgers, needsPeers := map[string]*news.Ledger{}, false
+	ledgers := map[string]*news.Ledger{}
 	for _, w := range ways {
 		l := t.book.Ledgers[w.key]
 		if !l.IsSound() {
@@ -81,9 +84,13 @@ func (t *Teller) Round(ctx context.Context, ways []Way, look news.Look) {
 		}
 		l.Period, ledgers[w.key] = period, l
 		l.Observe(now, news.Look{Sights: slices.Concat(look.Sights, t.failuresBeside(w, ways)), Hides: look.Hides})
-		needsPeers = needsPeers || l.NeedsPeers(now)
 	}
 	t.book.Ledgers = ledgers
+	t.heartbeatAt = cmp.Or(t.heartbeatAt, now+firstHeartbeat*period)
+	needsPeers := slices.ContainsFunc(ways, func(w Way) bool {
+		_, isDue := ledgers[w.key].Due(now)
+		return ledgers[w.key].NeedsPeers(now) || w.showsStatus && isDue || t.isHeartbeatDue(now, w)
+	})
 	t.store()
 	var peers []Peer
 	if needsPeers && t.Ask != nil {
@@ -143,10 +150,17 @@ func (t *Teller) tell(ctx context.Context, now news.Time, w Way, peers []Peer) {
 		l.Hear(now, others)
 	}
 	items, isDue := l.Due(now)
-	if !isDue {
+	if !isDue && !t.isHeartbeatDue(now, w) {
 		return
 	}
-	m := compose(t.Node, items)
+	m, pause := compose(t.Node, items), news.Time(firstHeartbeat)
+	if w.showsStatus {
+		isOpen := hasOpenFindings(now, l, others)
+		if !isDue {
+			m, pause = heartbeat(t.Node, isOpen), heartbeatInterval
+		}
+		m.hasOpenFindings, t.heartbeatAt = isOpen, now+pause*l.Period
+	}
 	switch err := w.Send(ctx, m); {
 	case err == nil:
 		l.Sent(Now(), items)

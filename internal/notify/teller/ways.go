@@ -4,14 +4,11 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
 	"mime"
 	"mime/quotedprintable"
-	"net"
-	"net/http"
 	"os"
 	"os/exec"
 	"strings"
@@ -30,9 +27,10 @@ const SendPatience = 30 * time.Second
 type Way struct {
 	Name string // It follows the word "messages", and has no secret.
 
-	key   string // It is the same on nodes that send to the same place.
-	check func() error
-	send  func(context.Context, Message) error
+	key         string // It is the same on nodes that send to the same place.
+	showsStatus bool   // The receiver shows whether all is well, and needs heartbeats.
+	check       func() error
+	send        func(context.Context, Message) error
 }
 
 // Ways returns the ways that are set. s may be nil.
@@ -41,14 +39,15 @@ func Ways(s *notifyfile.Settings) (ways []Way) {
 		return nil
 	}
 	add := func(name, place string, check func() error, send func(context.Context, Message) error) {
-		ways = append(ways, Way{name, fmt.Sprintf("%.16x", sha256.Sum256([]byte(name+"\n"+place))), check, send})
+		ways = append(ways, Way{Name: name, key: fmt.Sprintf("%.16x", sha256.Sum256([]byte(name+"\n"+place))), check: check, send: send})
 	}
 	if len(s.Mail) > 0 {
 		add("by mail to "+strings.Join(s.Mail, ", "), "", func() error { _, err := findSendmail(); return err },
 			func(ctx context.Context, m Message) error { return sendMail(ctx, s.Mail, m) })
 	}
 	if s.URL != "" {
-		add("to the URL", s.URL, func() error { return nil }, func(ctx context.Context, m Message) error { return post(ctx, s.URL, m) })
+		add("to the URL", s.URL, func() error { return nil }, func(ctx context.Context, m Message) error { return post(ctx, s, m) })
+		ways[len(ways)-1].showsStatus = formatOf(s) == notifyfile.Healthchecks
 	}
 	if s.Program != "" {
 		add("to the program "+s.Program, "", func() error { return checkProgram(s.Program) },
@@ -67,6 +66,19 @@ func Describe(s *notifyfile.Settings) string {
 		return "no messages"
 	}
 	return "messages " + prose.List(names, "and")
+}
+
+// DescribeURL returns a line on the format and the proxy, or "" for our own JSON without a proxy. s may be nil.
+func DescribeURL(s *notifyfile.Settings) string {
+	switch {
+	case s == nil:
+		return ""
+	case s.Proxy != "":
+		return fmt.Sprintf("The URL gets the format %s, through a proxy.\n", formatOf(s))
+	case formatOf(s) != notifyfile.JSON:
+		return fmt.Sprintf("The URL gets the format %s.\n", formatOf(s))
+	}
+	return ""
 }
 
 // Check returns what is known to be wrong with the way. It sends nothing.
@@ -95,17 +107,21 @@ func findSendmail() (string, error) {
 	return "", errors.New("the program sendmail is missing. Install a mail system that has it, such as postfix or msmtp-mta")
 }
 
+// encodeHeader returns text as the value of a header, by RFC 2047.
+func encodeHeader(text string) string {
+	return mime.QEncoding.Encode("utf-8", strings.ReplaceAll(text, "=?", "= ?")) // A reader would decode what looks like an encoded word.
+}
+
 // sendMail leaves the sender's address to the mail system, which knows what its relay accepts.
 func sendMail(ctx context.Context, to []string, m Message) error {
 	path, err := findSendmail()
 	if err != nil {
 		return err
 	}
-	subject := strings.ReplaceAll(m.Subject, "=?", "= ?") // A reader would decode what looks like an encoded word.
-	subject = strings.ReplaceAll(mime.QEncoding.Encode("utf-8", subject), "?= =?", "?=\n =?")
+	subject := strings.ReplaceAll(encodeHeader(m.Subject), "?= =?", "?=\n =?")
 	var body bytes.Buffer
 	encoder := quotedprintable.NewWriter(&body)
-	_, _ = io.WriteString(encoder, strings.TrimPrefix(m.Text, m.Subject+"\n\n")) // A buffer takes everything.
+	_, _ = io.WriteString(encoder, m.withoutSubject(m.Text)) // A buffer takes everything.
 	_ = encoder.Close()
 	c := exec.CommandContext(ctx, path, append([]string{"-i", "--"}, to...)...)
 	return run(c, "sendmail", fmt.Appendf(nil, "To: %s\nSubject: %s\nDate: %s\nAuto-Submitted: auto-generated\nMIME-Version: 1.0\n"+
@@ -131,16 +147,17 @@ func runProgram(ctx context.Context, path string, m Message) error {
 	return run(c, "the program", append(text, '\n'))
 }
 
-// A programError keeps the output of a program apart from its text. The output may have a password, and every user may run health.
-type programError struct {
+// A detailedError keeps the output of a program, or the answer of a server, apart from its text. Those may have a password
+// that we do not know, and every user may run health.
+type detailedError struct {
 	error
-	output string
+	details string
 }
 
-// Explain returns an error of Send with the output of its program, for those who may read the settings.
+// Explain returns an error of Send with its details, for those who may read the settings.
 func Explain(err error) string {
-	if e, is := errors.AsType[programError](err); is && e.output != "" {
-		return e.Error() + ": " + e.output
+	if e, is := errors.AsType[detailedError](err); is && e.details != "" {
+		return e.Error() + ": " + e.details
 	}
 	return err.Error()
 }
@@ -160,46 +177,7 @@ func run(c *exec.Cmd, name string, input []byte) error {
 	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	c.Cancel = func() error { return syscall.Kill(-c.Process.Pid, syscall.SIGKILL) } // What hangs is often the child of a script.
 	if err := c.Run(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {
-		return programError{fmt.Errorf("%s has failed (%w)", name, err), oneLine(string(output), 500)}
+		return detailedError{fmt.Errorf("%s has failed (%w)", name, err), oneLine(string(output), 500)}
 	}
 	return nil
-}
-
-// post follows no redirection, which would lose the body or hand it to another server.
-func post(ctx context.Context, url string, m Message) error {
-	text, err := jsonform.Marshal(m)
-	if err != nil {
-		return err
-	}
-	q, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(text))
-	if err != nil {
-		return withoutURL(err)
-	}
-	q.Header.Set("Content-Type", "application/json")
-	q.Header.Set("User-Agent", "urbd")
-	client := http.Client{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true},
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
-	r, err := client.Do(q)
-	if err != nil {
-		return withoutURL(err)
-	}
-	_ = r.Body.Close() // It may repeat the URL, and so may the server's own words for the status.
-	if r.StatusCode/100 != 2 {
-		return fmt.Errorf("the server has answered %d %s", r.StatusCode, http.StatusText(r.StatusCode))
-	}
-	return nil
-}
-
-// withoutURL says what has failed in our own words. Those of the library have the URL, and even its host may be a secret.
-func withoutURL(err error) error {
-	if _, is := errors.AsType[*net.DNSError](err); is {
-		return errors.New("the name of the server cannot be resolved")
-	}
-	if _, is := errors.AsType[*tls.CertificateVerificationError](err); is {
-		return errors.New("this machine does not trust the certificate of the server")
-	}
-	if errno, is := errors.AsType[syscall.Errno](err); is {
-		return fmt.Errorf("the server cannot be reached: %w", errno)
-	}
-	return errors.New("the server has given no proper answer")
 }

@@ -22,10 +22,12 @@ var All = []verb.Verb{notifyVerb, notifierVerb}
 var notifyVerb = verb.Verb{Name: "notify", Run: runNotify, Usage: "[test|off]", Example: "notify --mail ops@example.org",
 	Help: "have all nodes send a message when a finding of health appears, gets worse or ends, and when a service moves",
 	Details: "With --mail, --url-file or --program it sets up all nodes of this node's resources through ssh, and replaces what they had. " +
-		"Without them it shows what each node sends. test has each node send a test, and off ends the messages.",
+		"Without them it shows what each node sends. test has the unit of each node send a test, and off ends the messages.",
 	Options: []verb.Option{
 		{Name: "mail", Arg: getopt.Required, Help: "Send mail to this ADDRESS through sendmail. It may be repeated."},
-		{Name: "url-file", Arg: getopt.Required, Help: "Post JSON to the URL in this FILE, or with - to the one on standard input."},
+		{Name: "url-file", Arg: getopt.Required, Help: "Post to the URL in this FILE, or with - to the one on standard input."},
+		{Name: "format", Arg: getopt.Required, Help: "Post this FORMAT: " + notifyfile.FormatNames() + ". The default follows from the URL."},
+		{Name: "proxy-file", Arg: getopt.Required, Help: "Reach the URL through the proxy in this FILE, or with - through the one on standard input."},
 		{Name: "program", Arg: getopt.Required, Help: "Run the program with this whole PATH as root, with JSON on its standard input."},
 		{Name: "without", Arg: getopt.Required, Help: "Leave out this NODE, which is down. Repeat the command when it is back."},
 	}}
@@ -38,7 +40,11 @@ var notifierVerb = verb.Verb{Name: "notifier", IsExpert: true, Run: runNotifier,
 	}}
 
 func runNotify(c *verb.Call) int {
-	setsUp := len(c.All("mail"))+len(c.All("url-file"))+len(c.All("program")) > 0
+	options := notifyfile.Options{}
+	for _, name := range notifyfile.OptionNames {
+		options[name] = c.All(name)
+	}
+	setsUp := options.AreGiven()
 	// No word is repeated in the refusal, because it may be a URL.
 	if len(c.Words) > 1 || len(c.Words) == 1 && (setsUp || c.Words[0] != "test" && c.Words[0] != "off") {
 		return c.UsageError(errors.New("notify is for all resources, and takes test, or off, or its options: give just one of these"))
@@ -59,7 +65,7 @@ func runNotify(c *verb.Call) int {
 	case len(j.Hosts) == 0:
 		return c.UsageError(errors.New("--without names all nodes: leave it out for those that are up"))
 	case setsUp:
-		s, err := notifyfile.FromOptions(c.All("mail"), c.All("url-file"), c.All("program"), c.In)
+		s, err := options.Settings(c.In)
 		if err != nil {
 			return c.UsageError(err)
 		}
