@@ -42,6 +42,8 @@ func TestUnitAndContainer(t *testing.T) {
 	if strings.Contains(status, "Uid:\t0") || !strings.Contains(status, "Seccomp:\t2") {
 		t.Errorf("the unit runs as root, or without its filter:\n%s", status)
 	}
+	far.Put("/etc/page", "#!/bin/sh\ngrep -q '^Seccomp:.2' /proc/self/status && test -n \"$STATE_DIRECTORY\"\n")
+	far.Sh("chmod 755 /etc/page; urbd witness notify --program /etc/page; urbd witness notify test") // It succeeds only within the unit.
 	far.Sh("systemctl stop urbd-witness")
 
 	far.Shell("install -d -o 65534 /srv/witness")
