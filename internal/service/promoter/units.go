@@ -62,9 +62,14 @@ func StopMembers(ctx context.Context, set *members.Set) error {
 	if err != nil {
 		return err
 	}
-	// The triggers go first, because each start that they ask for would cancel a stop.
-	triggers := slices.DeleteFunc(slices.Clone(alive), func(name string) bool { return !members.IsTrigger(name) })
-	_ = systemd.Stop(ctx, triggers...) // They are tried again with the rest.
+	for _, stage := range slices.Backward(set.Stages(alive)) {
+		if systemd.StopInOrder(ctx, stage...) != nil { // systemd refuses a transaction whose order has a cycle.
+			_ = systemd.Stop(ctx, stage...) // What is left is tried again below.
+		}
+	}
+	if alive, err = Alive(ctx, set); err != nil {
+		return err
+	}
 	failed := systemd.Stop(ctx, alive...)
 	if alive, err = Alive(ctx, set); len(alive) > 0 {
 		return fmt.Errorf("%s has not stopped: %v", strings.Join(alive, ", "), failed)
@@ -79,6 +84,9 @@ func StopMembers(ctx context.Context, set *members.Set) error {
 func (w worker) kill(ctx context.Context) {
 	set, err := Survey(ctx, w.resource, w.service)
 	if err == nil {
+		// systemd would restart a killed unit that has Restart=, unless its stop is queued.
+		alive, _ := Alive(ctx, &set) // killPrograms says what is wrong with systemd.
+		_ = systemd.BeginStop(ctx, alive...)
 		err = killPrograms(ctx, &set)
 	}
 	if err != nil {

@@ -41,6 +41,8 @@ type Unit struct {
 type Member struct {
 	Name string // It may be a template, such as app@.service, and then stands for all instances.
 	Root int    // The index of the named unit through which it was found.
+	// Stage is the index of the named unit together with which the member stops.
+	Stage int
 
 	IsNamed   bool
 	IsEnabled bool // A boot would start it. It can start only with the service, so the promoter does that.
@@ -85,8 +87,8 @@ func (u *Unit) isNodesOwn() bool {
 	})
 }
 
-// IsTrigger reports whether a unit exists to start another one.
-func IsTrigger(name string) bool {
+// isTrigger reports whether a unit exists to start another one.
+func isTrigger(name string) bool {
 	return slices.Contains([]string{".socket", ".timer", ".path"}, path.Ext(name))
 }
 
@@ -112,6 +114,7 @@ func Find(q Query) Set {
 	s.Unsure = slices.DeleteFunc(slices.Clone(s.leftOut), func(name string) bool { return !s.isOnlyEnabled(name) })
 	s.Shared = slices.DeleteFunc(s.Shared, func(name string) bool { return slices.Contains(s.Unsure, name) })
 	s.doubtDependents()
+	s.assignStages()
 	return s.Set
 }
 
@@ -138,7 +141,7 @@ func (s *search) unloadedUsers(name string) []string {
 // is started anew by whatever has started it.
 func (s *search) doubtDependents() {
 	for _, name := range s.outside(s.Dependents) {
-		if u := s.Look(name); IsTrigger(name) || isService(name) && !u.IsOneshot {
+		if u := s.Look(name); isTrigger(name) || isService(name) && !u.IsOneshot {
 			s.Doubts = append(s.Doubts, fmt.Sprintf("%s requires the mount of the volume and is no part of the service, so a move would stop it, and it would run without the volume on the other nodes. "+
 				"If it belongs to the service, give '--unit %[1]s' in 'urbdadm service'. Otherwise take the volume's folder out of that unit", name))
 		}
@@ -198,7 +201,7 @@ func (s *search) unloadedTies(u *Unit) (names []string) {
 
 func (s *search) add(parent Member, isCore bool, names []string) {
 	for _, name := range names {
-		if !isService(name) && !isTarget(name) && !IsTrigger(name) {
+		if !isService(name) && !isTarget(name) && !isTrigger(name) {
 			continue
 		}
 		if u := s.Look(name); u.IsLoaded && !u.isNodesOwn() && s.index(u.Name) < 0 && !slices.Contains(s.leftOut, u.Name) {
