@@ -119,7 +119,7 @@ var rules = []rule{
 	{dir: "internal/scrub/verbs", allow: toolParts},
 	{dir: "internal/service", allow: toolParts},
 	{dir: "internal/service/floating", allow: []string{"github.com/mdlayher/arp", "github.com/mdlayher/ndp", "github.com/vishvananda/netlink", unix}},
-	{dir: "internal/service/promoter", allow: append([]string{mountinfo, "replication/state"}, toolParts...)},
+	{dir: "internal/service/promoter", allow: append([]string{mountinfo, "github.com/vishvananda/netlink/nl", "replication/state"}, toolParts...)},
 	{dir: "internal/service/servicefile", allow: []string{unix}},
 	{dir: "internal/splitbrain", allow: append([]string{"replication/checksum", "replication/state"}, toolParts...)},
 	{dir: "internal/view", allow: []string{"internal/view/...", "replication/checksum", "replication/disk", "replication/engine/grains", "replication/unit", unix}},

@@ -23,6 +23,7 @@ func (w *watch) runChecks(ctx context.Context) {
 	for {
 		begun := servicefile.Now()
 		failure := runCheck(ctx, w.service.CheckCommand, rules.CheckPatience)
+		w.checkForShutdown(failure)
 		w.mu.Lock()
 		last, wasChecked := w.check, w.isChecked
 		if failure == "" || w.excusedAt < begun {

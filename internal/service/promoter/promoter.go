@@ -34,6 +34,7 @@ type promoter struct {
 	daemon     daemon
 	standing   *standing
 	addresses  []*floating.Address // They are known while this node has them.
+	eviction   eviction
 	isQuitting bool
 
 	node      *changes.Watcher
@@ -83,7 +84,7 @@ func Run(quit context.Context, resource, setup string, log zerolog.Logger) error
 	go keepFences(ctx, resource, p.node.Listen(ctx), log, p.doubts)
 	go listenToDaemon(ctx, resource, p.stir)
 	restarts := make(chan bool, 1)
-	context.AfterFunc(quit, func() { restarts <- isRestarting(resource) })
+	context.AfterFunc(quit, func() { restarts <- queuedJob(resource) == "restart" })
 	for {
 		steppedAt := servicefile.Now()
 		rest := p.step()
@@ -142,10 +143,13 @@ func (p *promoter) step() time.Duration {
 	r, err := p.daemon.look(p.resource)
 	obstacle := p.obstacle(r, err)
 	s := p.service
+	condition := p.watch.condition()
+	p.isQuitting = p.isQuitting || p.watch.seesShutdown() // The watch notes a shutdown before the failure that it causes.
 	f := rules.Facts{Wish: p.wish(move), HasAddresses: len(s.Addresses) > 0, HasMounts: len(s.Mounts) > 0,
-		StopTimeout: s.StopTimeout(), RebootIfStuck: s.RebootIfStuck, Condition: p.watch.condition()}
+		StopTimeout: s.StopTimeout(), RebootIfStuck: s.RebootIfStuck, Condition: condition}
 	if r != nil {
 		f.Resource = factsOf(r, askedAt)
+		p.trackHolders(r, f.Resource)
 		f.Resource.IsFit = obstacle == "" && IsCandidate(r, s) && !p.standing.barsStart()
 		if r.Facts.RemovedBy != "" { // Without a record, quorum would not stop a service that runs.
 			f.Wish = rules.Leave
@@ -227,13 +231,8 @@ func (p *promoter) act(d *rules.Decision, r *control.Resource) {
 		p.log.Warn().Msg("killing the programs of the service")
 		go worker{resource: p.resource, service: p.service, log: p.log}.kill(context.Background())
 	}
-	if d.Force {
-		p.log.Warn().Msg("demoting by force")
-		go func() {
-			if err := program.Run(context.Background(), p.setup, "secondary", "--force", p.resource); err != nil {
-				p.log.Warn().Err(err).Msg("the forced demotion has failed")
-			}
-		}()
+	if d.Evict {
+		p.killHolders(d.Force)
 	}
 	if d.Cancel {
 		p.cancelJob()

@@ -76,8 +76,11 @@ func stop(ctx context.Context, units []string) error {
 	return err
 }
 
-// isRestarting reports whether systemd is going to start the promoter again as soon as it has ended.
-func isRestarting(resource string) bool {
-	states, _ := systemd.States(context.Background(), Unit(resource))
-	return len(states) == 1 && states[0].JobType == "restart"
+// queuedJob returns the type of the job that systemd has for the promoter, such as "stop" or "restart", or "".
+func queuedJob(resource string) string {
+	states, _ := systemd.States(context.Background(), Unit(resource)) // While systemd does not answer, no job is known.
+	if len(states) != 1 {
+		return ""
+	}
+	return states[0].JobType
 }

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/urbd/urbd/internal/pause"
@@ -29,6 +30,8 @@ type watch struct {
 	stop     context.CancelFunc
 	changed  func() // It is called when condition or awaitsCheck may have another answer.
 
+	isShuttingDown atomic.Bool
+
 	mu                  sync.Mutex
 	units, files, check rules.Condition
 	isChecked           bool          // The check has passed once, or there is none.
@@ -50,6 +53,7 @@ func startWatch(resource string, s *servicefile.Service, isInherited bool, node 
 }
 
 func (w *watch) set(part *rules.Condition, to rules.Condition) {
+	w.checkForShutdown(to.Failure)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if *part != to {
@@ -57,6 +61,16 @@ func (w *watch) set(part *rules.Condition, to rules.Condition) {
 		w.changed()
 	}
 }
+
+// checkForShutdown finds out whether a failure is merely the work of a shutdown, which stops the units before the promoter.
+func (w *watch) checkForShutdown(failure string) {
+	if failure != "" && queuedJob(w.resource) == "stop" {
+		w.isShuttingDown.Store(true)
+	}
+}
+
+// seesShutdown reports whether the service has ended because the node shuts down. w may be nil.
+func (w *watch) seesShutdown() bool { return w != nil && w.isShuttingDown.Load() }
 
 // condition returns the gravest of what is known. w may be nil.
 func (w *watch) condition() (c rules.Condition) {

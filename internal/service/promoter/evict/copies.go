@@ -17,8 +17,8 @@ import (
 // unmountEverywhere takes the file system out of all mount namespaces.
 func (f *FileSystem) unmountEverywhere() error {
 	var failed error
-	for _, path := range namespaces() {
-		failed = errors.Join(failed, inNamespace(path, f.unmountAll))
+	for _, path := range namespaces("mnt") {
+		failed = errors.Join(failed, inNamespace(path, unix.CLONE_NEWNS, f.unmountAll))
 	}
 	if failed != nil && renew(f.dir) == nil {
 		return nil // The daemon says whether the device is still open.
@@ -26,26 +26,26 @@ func (f *FileSystem) unmountEverywhere() error {
 	return failed
 }
 
-// namespaces returns a path for each mount namespace. One that has no process lives on by a mount of its file.
-func namespaces() (paths []string) {
+// namespaces returns a path for each namespace of a kind, such as "mnt". One that has no process lives on by a mount of its file.
+func namespaces(kind string) (paths []string) {
 	seen := map[string]bool{}
 	tasks, _ := filepath.Glob("/proc/[0-9]*/task/[0-9]*") // The pattern is valid.
 	for _, task := range tasks {
-		if name, err := os.Readlink(task + "/ns/mnt"); err == nil && !seen[name] {
-			seen[name], paths = true, append(paths, task+"/ns/mnt")
+		if name, err := os.Readlink(task + "/ns/" + kind); err == nil && !seen[name] {
+			seen[name], paths = true, append(paths, task+"/ns/"+kind)
 		}
 	}
 	kept, _ := mountinfo.GetMounts(mountinfo.FSTypeFilter("nsfs")) // Open has just read the same file.
 	for _, m := range kept {
-		if strings.HasPrefix(m.Root, "mnt:") && !seen[m.Root] {
+		if strings.HasPrefix(m.Root, kind+":") && !seen[m.Root] {
 			paths = append(paths, m.Mountpoint)
 		}
 	}
 	return paths
 }
 
-// inNamespace calls do on a thread that has entered a mount namespace. proc is our own /proc, which that may not have.
-func inNamespace(path string, do func(proc *os.Root) error) error {
+// inNamespace calls do on a thread that has entered a namespace, whose kind is a flag of setns(2). proc is our own /proc, which that may not have.
+func inNamespace(path string, kind int, do func(proc *os.Root) error) error {
 	namespace, err := os.Open(path)
 	if err != nil {
 		return nil // Its process has ended.
@@ -60,7 +60,7 @@ func inNamespace(path string, do func(proc *os.Root) error) error {
 	onSpareThread(func() {
 		err := unix.Unshare(unix.CLONE_FS)
 		if err == nil {
-			err = unix.Setns(int(namespace.Fd()), unix.CLONE_NEWNS)
+			err = unix.Setns(int(namespace.Fd()), kind)
 		}
 		if err == nil {
 			err = do(proc)
@@ -68,7 +68,7 @@ func inNamespace(path string, do func(proc *os.Root) error) error {
 		done <- err
 	})
 	if err := <-done; err != nil {
-		return fmt.Errorf("in the mount namespace %s: %w", path, err)
+		return fmt.Errorf("in the namespace %s: %w", path, err)
 	}
 	return nil
 }

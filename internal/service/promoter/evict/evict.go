@@ -1,4 +1,5 @@
-// Package evict frees a file system from all that uses it on this node, so that its device can be closed.
+// Package evict frees a file system from all that uses it on this node, so that its device can be closed. It also
+// kills the holders of whole volumes: the openers of their block devices, and the clients of their NBD sockets.
 //
 // A holder is a process that has a file, a mapping, its working directory or its root there. It is known by the file
 // system that these are on, and never by a path, because a path means something else in each mount namespace. Holders are
@@ -81,7 +82,7 @@ func (f *FileSystem) Free(ctx context.Context, killing func(pid int, program str
 	defer f.sync()
 	killed := map[int]bool{}
 	for end := time.Now().Add(killPatience); ; {
-		holders := f.killHolders(func(pid int, program string) {
+		holders := scope{map[uint64]bool{f.device: true}, f.mounts}.killHolders(func(pid int, program string) {
 			if !killed[pid] {
 				killing(pid, program)
 			}

@@ -11,75 +11,76 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// killHolders kills all holders but process 1 and this process, and returns them.
-func (f *FileSystem) killHolders(killing func(pid int, program string)) (pids []int) {
-	all, _ := filepath.Glob("/proc/[0-9]*") // The pattern is valid.
+// A scope is what makes a process a holder.
+type scope struct {
+	devices map[uint64]bool // The numbers of block devices, and of file systems.
+	mounts  map[uint64]bool // The IDs of the mounts of those file systems.
+}
+
+// killHolders kills all holders, and returns them.
+func (sc scope) killHolders(killing func(pid int, program string)) (pids []int) {
 	bound := boundSockets{}
-	for _, dir := range all {
-		pid, _ := strconv.Atoi(filepath.Base(dir))
-		if pid <= 1 || pid == os.Getpid() {
-			continue
+	for p := range processes() {
+		if sc.isHeldBy(p.dir(), int(p.pidfd.Fd()), bound) && p.kill(killing) {
+			pids = append(pids, p.pid)
 		}
-		process, err := unix.PidfdOpen(pid, 0) // A signal through it cannot hit a later process with the same number.
-		if err != nil {
-			continue
-		}
-		if f.isHeldBy(dir, process, bound) {
-			name, _ := os.ReadFile(dir + "/comm")
-			killing(pid, strings.TrimSpace(string(name)))
-			_ = unix.PidfdSendSignal(process, unix.SIGKILL, nil, 0) // It may have ended.
-			pids = append(pids, pid)
-		}
-		unix.Close(process)
+		p.pidfd.Close()
 	}
 	return pids
 }
 
 // isHeldBy looks at the folders of each thread, which may have its own. It looks at the files of the first thread that lives.
-func (f *FileSystem) isHeldBy(dir string, process int, bound boundSockets) bool {
+func (sc scope) isHeldBy(dir string, process int, bound boundSockets) bool {
 	tasks, _ := filepath.Glob(dir + "/task/[0-9]*")
-	if slices.ContainsFunc(tasks, func(task string) bool { return f.has(task+"/cwd") || f.has(task+"/root") }) {
+	if slices.ContainsFunc(tasks, func(task string) bool { return sc.has(task+"/cwd") || sc.has(task+"/root") }) {
 		return true
 	}
 	for _, task := range tasks {
 		if maps, _ := os.ReadFile(task + "/maps"); len(maps) > 0 {
-			return f.isMapped(string(maps)) || f.has(task+"/exe") || f.isOpenIn(task, process, bound)
+			return sc.isMapped(string(maps)) || sc.has(task+"/exe") || sc.isOpenIn(task, process, bound)
 		}
 	}
 	return false
 }
 
-func (f *FileSystem) isMapped(maps string) bool {
-	device := fmt.Sprintf("%02x:%02x", unix.Major(f.device), unix.Minor(f.device))
+func (sc scope) isMapped(maps string) bool {
 	for line := range strings.Lines(maps) {
-		if fields := strings.Fields(line); len(fields) > 3 && fields[3] == device {
+		var major, minor uint32
+		fields := strings.Fields(line)
+		if len(fields) < 4 || fields[3] == "00:00" {
+			continue
+		}
+		if _, err := fmt.Sscanf(fields[3], "%x:%x", &major, &minor); err == nil && sc.devices[unix.Mkdev(major, minor)] {
 			return true
 		}
 	}
 	return false
 }
 
-func (f *FileSystem) isOpenIn(task string, process int, bound boundSockets) bool {
+func (sc scope) isOpenIn(task string, process int, bound boundSockets) bool {
 	files, _ := os.ReadDir(task + "/fd") // The process may have ended.
 	return slices.ContainsFunc(files, func(file os.DirEntry) bool {
 		link := task + "/fd/" + file.Name()
 		if to, _ := os.Readlink(link); strings.HasPrefix(to, "socket:") {
 			number, _ := strconv.Atoi(file.Name())
-			return bound.of(task)[to] && f.hasSocket(process, number)
+			return bound.of(task)[to] && sc.hasSocket(process, number)
 		}
-		return f.has(link)
+		return sc.has(link)
 	})
 }
 
-// has reports whether a link of /proc leads into the file system. It waits for no disk and no server.
-func (f *FileSystem) has(link string) bool {
+// has reports whether a link of /proc leads to one of the devices, or into one of the file systems. It waits for no disk and no server.
+func (sc scope) has(link string) bool {
 	var s unix.Statx_t
-	switch err := unix.Statx(unix.AT_FDCWD, link, unix.AT_STATX_DONT_SYNC, unix.STATX_MNT_ID, &s); err {
+	switch err := unix.Statx(unix.AT_FDCWD, link, unix.AT_STATX_DONT_SYNC, unix.STATX_TYPE|unix.STATX_MNT_ID, &s); err {
 	case nil:
+		if s.Mode&unix.S_IFMT == unix.S_IFBLK && sc.devices[unix.Mkdev(s.Rdev_major, s.Rdev_minor)] {
+			return true
+		}
 		// The IDs of mounts are used again, so they count only where the device cannot tell: Btrfs has one for each subvolume.
-		return unix.Mkdev(s.Dev_major, s.Dev_minor) == f.device || f.mounts[s.Mnt_id] && s.Dev_major == 0 && isBtrfs(link)
+		return sc.devices[unix.Mkdev(s.Dev_major, s.Dev_minor)] || sc.mounts[s.Mnt_id] && s.Dev_major == 0 && isBtrfs(link)
 	case unix.EIO: // XFS says nothing of its files once it has shut down.
-		return f.mounts[mountOf(link)]
+		return sc.mounts[mountOf(link)]
 	}
 	return false
 }
@@ -103,7 +104,7 @@ func mountOf(path string) uint64 {
 }
 
 // hasSocket reports whether a Unix socket of a process is bound to a file in the file system.
-func (f *FileSystem) hasSocket(process, number int) bool {
+func (sc scope) hasSocket(process, number int) bool {
 	const openSocketFile = 0x89E0 // SIOCUNIXFILE
 	socket, err := unix.PidfdGetfd(process, number, 0)
 	if err != nil {
@@ -115,7 +116,7 @@ func (f *FileSystem) hasSocket(process, number int) bool {
 		return false
 	}
 	defer unix.Close(int(file))
-	return f.has(fmt.Sprint("/proc/self/fd/", file))
+	return sc.has(fmt.Sprint("/proc/self/fd/", file))
 }
 
 // boundSockets has the Unix sockets that are bound to a file, for each network namespace. They are named as /proc does in fd.

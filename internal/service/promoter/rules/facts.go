@@ -72,6 +72,7 @@ type Decision struct {
 	Cancel bool // The job that is under way is of no use any more. Done still has to be called for it.
 	Kill   bool // Kill the programs of the service, beside the job that stops its units.
 	Force  bool // Demote by force, beside the job. That fails the I/O for which the job may be waiting.
+	Evict  bool // Kill all that holds a volume, also outside of the units. Force always comes with it.
 	Reboot bool
 
 	Lifetime    time.Duration // If it is not 0, the addresses get this lifetime. It has whole seconds, as the kernel's has.

@@ -146,6 +146,7 @@ func (m *Machine) serve(f *Facts, d *Decision) {
 	}
 	if why := m.reasonToLeave(f); why != "" {
 		m.Why, m.turns.retryAt = why, 0
+		d.Evict = f.Resource != nil && !f.Resource.IsPrimary // The daemon or an administrator has demoted this node.
 		m.enter(Halting, f)
 		return
 	}
@@ -208,7 +209,7 @@ func (m *Machine) letGo(f *Facts, d *Decision) {
 	}
 	mayBePrimary := r == nil || r.IsPrimary // A daemon that cannot finish its take-over shows nothing, and holds all I/O.
 	if cannotEndInOrder && mayBePrimary && f.Now >= m.forceAt {
-		d.Force, m.forceAt = true, f.Now+stopRetryPause
+		d.Force, d.Evict, m.forceAt = true, true, f.Now+stopRetryPause
 	}
 	switch {
 	case m.job == Mount || m.job == StartUnits:

@@ -1,0 +1,107 @@
+package evict
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/moby/sys/mountinfo"
+	"golang.org/x/sys/unix"
+)
+
+// Volumes says by which paths the volumes of a resource are reached.
+type Volumes struct {
+	Devices []string
+	Sockets []string          // NBD sockets.
+	Mounts  map[string]string // The volume for each folder on which the service mounts one.
+}
+
+// Holders is what identifies the holders of some volumes. It outlasts a forced demotion, which removes the block devices
+// and ends the connections of the NBD clients.
+type Holders struct {
+	devices map[uint64]string // The folder in sysfs of each block device that is a volume, or lies on one.
+	mounts  []*mountinfo.Info
+	clients []process // The garbage collector closes their descriptors.
+}
+
+// Inspect waits for no volume. Its result is of use even with an error, which says what is missing from it.
+func Inspect(v Volumes) (*Holders, error) {
+	h := &Holders{devices: map[uint64]string{}}
+	for _, path := range v.Devices {
+		h.addDevice(blockDevice(path))
+	}
+	sockets, err := clientSockets(v.Sockets)
+	if len(sockets) > 0 {
+		h.addClients(sockets)
+	}
+	h.mounts, _ = mountinfo.GetMounts(func(m *mountinfo.Info) (skip, stop bool) { // Without the table, devices tells most file systems.
+		volume, isOfService := v.Mounts[m.Mountpoint]
+		isOnVolume := m.FSType == "btrfs" && h.devices[blockDevice(m.Source)] != "" || h.devices[deviceOf(m)] != ""
+		return !isOnVolume && !(isOfService && isOf(m, volume, m.Mountpoint)), false
+	})
+	return h, err
+}
+
+// sysfsDir returns the folder of a block device, or "" if no device has the number.
+func sysfsDir(number uint64) string {
+	dir, _ := filepath.EvalSymlinks(fmt.Sprintf("/sys/dev/block/%d:%d", unix.Major(number), unix.Minor(number)))
+	return dir
+}
+
+// addDevice adds a block device, its partitions, and what is stacked on them, such as LUKS and LVM.
+func (h *Holders) addDevice(number uint64) {
+	dir := sysfsDir(number)
+	if dir == "" || h.devices[number] != "" {
+		return
+	}
+	h.devices[number] = dir
+	partitions, _ := filepath.Glob(dir + "/*/partition") // The patterns are valid.
+	stacked, _ := filepath.Glob(dir + "/holders/*/dev")
+	for _, file := range slices.Concat(partitions, stacked) {
+		var major, minor uint32
+		text, _ := os.ReadFile(filepath.Dir(file) + "/dev") // The device may have gone.
+		if _, err := fmt.Sscanf(string(text), "%d:%d", &major, &minor); err == nil {
+			h.addDevice(unix.Mkdev(major, minor))
+		}
+	}
+}
+
+func (h *Holders) addClients(sockets map[string]bool) {
+	for p := range processes() {
+		links, _ := filepath.Glob(p.dir() + "/fd/*") // The pattern is valid.
+		isClient := slices.ContainsFunc(links, func(link string) bool {
+			to, _ := os.Readlink(link) // The file may have been closed.
+			return sockets[to]
+		})
+		if isClient {
+			h.clients = append(h.clients, p)
+		} else {
+			p.pidfd.Close()
+		}
+	}
+}
+
+// Kill kills the NBD clients that Inspect has found, and each process that has one of the block devices open, or uses a
+// file system on one. It calls killing for each. It may wait for a process whose I/O hangs.
+func (h *Holders) Kill(killing func(pid int, program string)) {
+	for _, p := range h.clients {
+		p.kill(killing)
+	}
+	s := scope{devices: map[uint64]bool{}, mounts: map[uint64]bool{}}
+	// The kernel gives a device's number to another device only after the last holder has gone.
+	for number, dir := range h.devices {
+		if now := sysfsDir(number); now == "" || now == dir {
+			s.devices[number] = true
+		}
+	}
+	mounted, _ := mountinfo.GetMounts(nil) // Without the table, devices tells most file systems.
+	for _, m := range h.mounts {
+		if slices.ContainsFunc(mounted, func(now *mountinfo.Info) bool { return *now == *m }) {
+			s.devices[deviceOf(m)], s.mounts[uint64(m.ID)] = true, true
+		}
+	}
+	if len(s.devices) > 0 {
+		s.killHolders(killing)
+	}
+}

@@ -1,0 +1,93 @@
+package promoter
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/proc/program"
+	"github.com/urbd/urbd/internal/service/promoter/evict"
+	"github.com/urbd/urbd/internal/service/promoter/rules"
+)
+
+// This file ends all that holds the volumes of a node which loses its role, also outside of the service's units. A virtual
+// machine of libvirt is such a holder, and would otherwise run beside its successor.
+
+// inspectionTimeout is how long a forced demotion waits for the holders to be identified.
+const inspectionTimeout = 2 * time.Second
+
+// eviction is what the loop keeps for that.
+type eviction struct {
+	devices []control.Device // The volumes, as the daemon has shown them last.
+	// atQuorumLoss returns the holders from when quorum was lost. It is nil while the node has quorum. A daemon that meets
+	// its successor may demote by itself, and its clients cannot be found afterwards.
+	atQuorumLoss func() *evict.Holders
+}
+
+// inspection returns a function that identifies the holders at its first call.
+func (p *promoter) inspection() func() *evict.Holders {
+	v := evict.Volumes{Mounts: map[string]string{}}
+	for _, d := range p.eviction.devices {
+		if d.Stats.Socket != "" {
+			v.Sockets = append(v.Sockets, d.Stats.Socket)
+		} else {
+			v.Devices = append(v.Devices, Device(&d))
+		}
+	}
+	for _, m := range p.service.Mounts {
+		v.Mounts[m.Dir] = volumeLink(p.resource, m.Volume)
+	}
+	return sync.OnceValue(func() *evict.Holders {
+		holders, err := evict.Inspect(v)
+		if err != nil {
+			p.log.Warn().Err(err).Msg("some holders of the volumes cannot be found")
+		}
+		return holders
+	})
+}
+
+// trackHolders takes each answer of the daemon.
+func (p *promoter) trackHolders(r *control.Resource, f *rules.Resource) {
+	e := &p.eviction
+	e.devices = r.Devices
+	switch {
+	case p.machine.Phase == rules.Standby, f.IsPrimary && f.HasQuorum && !f.IsReplaced:
+		e.atQuorumLoss = nil
+	case f.IsPrimary && e.atQuorumLoss == nil:
+		e.atQuorumLoss = p.inspection()
+		go e.atQuorumLoss()
+	}
+}
+
+// killHolders works beside the loop. With force it also demotes, as soon as the holders are identified. The demotion
+// must not wait for their end, because it fails the I/O in which they may hang.
+func (p *promoter) killHolders(force bool) {
+	inspections := []func() *evict.Holders{p.inspection()}
+	if !force && p.eviction.atQuorumLoss != nil {
+		inspections = append(inspections, p.eviction.atQuorumLoss)
+	}
+	inspected := make(chan struct{})
+	go func() {
+		inspections[0]()
+		close(inspected)
+		for _, holders := range inspections {
+			holders().Kill(func(pid int, name string) {
+				p.log.Warn().Int("pid", pid).Str("program", program.OneLine(name)).Msg("killing a program that holds a volume")
+			})
+		}
+	}()
+	if !force {
+		return
+	}
+	p.log.Warn().Msg("demoting by force")
+	go func() {
+		select {
+		case <-inspected:
+		case <-time.After(inspectionTimeout):
+		}
+		if err := program.Run(context.Background(), p.setup, "secondary", "--force", p.resource); err != nil {
+			p.log.Warn().Err(err).Msg("the forced demotion has failed")
+		}
+	}()
+}
