@@ -18,6 +18,7 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"sync"
 
 	"github.com/urbd/urbd/internal/jsonform"
 	"github.com/urbd/urbd/internal/release"
@@ -33,6 +34,8 @@ type Session struct {
 	process Command
 	in      io.WriteCloser
 	out     *bufio.Reader
+	wait    func() error // It waits for the end of the process, and may be called again.
+	isLost  bool
 }
 
 // IsThisMachine reports whether host is the name that uname gives, with or without its domain.
@@ -63,7 +66,7 @@ func Open(host string, feature Feature, stderr io.Writer) (s *Session, err error
 	if err != nil {
 		return nil, err
 	}
-	s.out = bufio.NewReader(out)
+	s.out, s.wait = bufio.NewReader(out), sync.OnceValue(s.process.Wait)
 	if err := s.process.Start(); err != nil {
 		return nil, fmt.Errorf("%s: %w", host, err)
 	}
@@ -110,23 +113,31 @@ func (s *Session) take(text []byte, reply any) error {
 
 // lost explains why the agent has ended.
 func (s *Session) lost() error {
-	err := s.Close()
+	err, hasAnswered := s.Close(), s.Level != 0
+	s.isLost = true
 	switch {
 	case errors.Is(err, ErrNoSSH) && HasRelay():
 		return fmt.Errorf("%s: %w. Bring that node back", s.Host, err)
+	case errors.Is(err, ErrNoSSH) && hasAnswered:
+		return fmt.Errorf("%s: %w. The connection was lost, so check that the node runs, and that 'ssh %[1]s true' works from here", s.Host, err)
 	case errors.Is(err, ErrNoSSH):
 		return fmt.Errorf("%s: %w. 'ssh %[1]s true' has to work from here, as root", s.Host, err)
 	case errors.Is(err, ErrNoUrbdadm):
 		return fmt.Errorf("%s: %w", s.Host, ErrNoUrbdadm)
+	case hasAnswered:
+		return fmt.Errorf("%s: urbdadm has ended there without an answer (%v). It was killed or has crashed, and that node's log may say why", s.Host, err)
 	}
 	return fmt.Errorf("%s: urbdadm has ended there without an answer (%v). Install the same release of urbd on every node", s.Host, err)
 }
 
+// IsLost reports whether a request has had no reply. Nothing is known of how far its step has come.
+func (s *Session) IsLost() bool { return s.isLost }
+
 // Kill ends a session that hangs, so that Ask returns. Close is still needed.
 func (s *Session) Kill() { _ = s.process.Process.Kill() } // It may have ended just now.
 
-// Close ends the agent.
+// Close ends the agent. Further calls have the same result.
 func (s *Session) Close() error {
 	s.in.Close() // The agent ends when its input does.
-	return s.process.Wait()
+	return s.wait()
 }
