@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 
 	"github.com/urbd/urbd/control"
@@ -41,7 +40,7 @@ func (s *state) check(ctx context.Context, name string, want *servicefile.Servic
 		return err
 	}
 	for _, m := range want.Mounts {
-		if m.KeyFile == "" && hasLUKS(promoter.GoodDisk(r.Device(m.Volume))) {
+		if m.KeyFile == "" && promoter.HasLUKS(promoter.GoodDisk(r.Device(m.Volume))) {
 			s.refuse("volume %d is encrypted with LUKS. Add --key-file", m.Volume)
 		}
 	}
@@ -49,19 +48,6 @@ func (s *state) check(ctx context.Context, name string, want *servicefile.Servic
 		s.checkUnused(name)
 	}
 	return s.checkUnits(ctx, name, want)
-}
-
-// hasLUKS reports whether a disk begins with a header of LUKS. One that cannot be read is left to the mount.
-func hasLUKS(disk string) bool {
-	const magic = "LUKS\xba\xbe"
-	f, err := os.Open(disk)
-	if err != nil {
-		return false
-	}
-	defer f.Close()
-	start := make([]byte, len(magic))
-	_, err = f.ReadAt(start, 0)
-	return err == nil && string(start) == magic
 }
 
 // checkUnused refuses a volume that somebody has mounted by hand, because the service could never leave this node.

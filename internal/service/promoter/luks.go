@@ -1,6 +1,7 @@
 package promoter
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -15,7 +16,9 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/proc/program"
+	"github.com/urbd/urbd/internal/remote"
 	"github.com/urbd/urbd/internal/service/servicefile"
+	"github.com/urbd/urbd/internal/stored"
 )
 
 // This file opens and closes the LUKS below a mount that has a key file. The link that systemd mounts then leads to the
@@ -82,7 +85,7 @@ func (f *Fitness) checkKey(ctx context.Context, resource string, m servicefile.M
 		f.remark("The key file %s cannot be tried here, because this node has no UpToDate disk.", m.KeyFile)
 	default:
 		if err := tryKey(ctx, keyTrial{m.KeyFile, GoodDisk(d), info.ModTime().UnixNano(), info.Size(), headerDigest(GoodDisk(d))}); err != nil {
-			f.object("the key file %s does not open LUKS on volume %d: %v. Copy the right key there, or run 'cryptsetup luksFormat' on a volume that is new", m.KeyFile, m.Volume, err)
+			f.object("the key file %s does not open LUKS on volume %d: %v", m.KeyFile, m.Volume, err)
 		}
 	}
 }
@@ -121,12 +124,60 @@ const failedTrialLifetime = time.Minute
 // tryKey reads the header on the lower disk, because a Secondary's volume cannot be opened.
 func tryKey(ctx context.Context, t keyTrial) error {
 	result, _ := keyTrials.LoadOrStore(t, sync.OnceValue(func() error {
-		// With locks cryptsetup would repair a header that a peer is just changing, and so write behind the daemon's back.
-		err := program.Run(ctx, cryptsetup, "open", "--test-passphrase", "--disable-locks", "--readonly", "--type", "luks", "--key-file", t.file, t.disk)
-		if err != nil {
-			time.AfterFunc(failedTrialLifetime, func() { keyTrials.Delete(t) })
+		err := testKey(ctx, t.file, t.disk)
+		if err == nil {
+			return nil
 		}
-		return err
+		time.AfterFunc(failedTrialLifetime, func() { keyTrials.Delete(t) })
+		return fmt.Errorf("%w. %s", err, keyAdvice(ctx, t))
 	}))
 	return result.(func() error)()
+}
+
+func testKey(ctx context.Context, file, disk string) error {
+	// With locks cryptsetup would repair a header that a peer is just changing, and so write behind the daemon's back.
+	return program.Run(ctx, cryptsetup, "open", "--test-passphrase", "--disable-locks", "--readonly", "--type", "luks", "--key-file", file, disk)
+}
+
+// keyAdvice says what to do about a key that has failed. It names luksFormat only where that destroys no header.
+func keyAdvice(ctx context.Context, t keyTrial) string {
+	if !HasLUKS(t.disk) {
+		return "If the volume is new, run 'cryptsetup luksFormat' on it"
+	}
+	key, _ := keyFile.ReadBytes(t.file) // cryptsetup has said why the file cannot be read.
+	bare := bytes.TrimRight(key, "\r\n")
+	switch {
+	case len(bare) < len(key) && opens(ctx, bare, t.disk):
+		return fmt.Sprintf("The key is right but for the newline at the end of the file. Remove that with 'truncate -s %d %s'", len(bare), remote.Quote(t.file))
+	case len(bare) == len(key) && opens(ctx, append(key, '\n'), t.disk):
+		return fmt.Sprintf("The key is right but for a newline that the file lacks at its end. Add that with 'echo >>%s'", remote.Quote(t.file))
+	}
+	return "Copy the right key there"
+}
+
+var keyFile stored.Kind
+
+// opens hands cryptsetup a key that is only in memory.
+func opens(ctx context.Context, key []byte, disk string) bool {
+	fd, err := unix.MemfdCreate("key", unix.MFD_CLOEXEC)
+	if err != nil {
+		return false
+	}
+	f := os.NewFile(uintptr(fd), "key")
+	defer f.Close()
+	_, err = f.Write(key)
+	return err == nil && testKey(ctx, fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), fd), disk) == nil
+}
+
+// HasLUKS reports whether a disk begins with a header of LUKS. One that cannot be read is left to the mount.
+func HasLUKS(disk string) bool {
+	const magic = "LUKS\xba\xbe"
+	f, err := os.Open(disk)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	start := make([]byte, len(magic))
+	_, err = f.ReadAt(start, 0)
+	return err == nil && string(start) == magic
 }
