@@ -26,6 +26,9 @@ var assignment = pattern.Lazy(`^(\w+)=((?:'[^']*'|"[^"\\$\x60]*"|[\w.,:/@%+=-])*
 
 var programName = pattern.Lazy(`^[\w./+-]+$`)
 
+// onlySwitches matches arguments such as "-q -v", which have no room for a password.
+var onlySwitches = pattern.Lazy(`^(?: *-[A-Za-z](?: |$))*$`)
+
 // split returns the matches of assignment at the beginning of a line, and what follows them. program is empty if it is in doubt.
 func split(line string) (assignments [][]string, program, arguments string) {
 	line = strings.TrimSpace(line)
@@ -39,17 +42,17 @@ func split(line string) (assignments [][]string, program, arguments string) {
 }
 
 // Public returns what may be shown or stored of a line: the names of its variables and of its program. Blank stands for each
-// value, and for all arguments together.
+// value, and for all arguments together, unless those are only options of one letter.
 func Public(line string) string {
 	assignments, program, arguments := split(line)
 	var words []string
 	for _, a := range assignments {
 		words = append(words, a[1]+"="+Blank)
 	}
-	if words = append(words, program); arguments != "" {
-		words = append(words, Blank)
+	if program == "" && arguments != "" || !onlySwitches().MatchString(arguments) {
+		arguments = Blank
 	}
-	return strings.TrimSpace(strings.Join(words, " "))
+	return strings.TrimSpace(strings.Join(append(words, program, arguments), " "))
 }
 
 // HasBlank reports whether a line still has Blank in one of the places in which Public puts it.
