@@ -182,7 +182,7 @@ func (s sender) resource(r *control.Resource) {
 	s.flag(mayPromote, promotion.May, r.Name)
 	s.put(promotionScore, float64(promotion.Score), r.Name)
 	s.flag(forceFailures, info.FailIO, r.Name)
-	service := health.ServiceOf(servicefile.Look(r.Name))
+	service := health.ServiceOf(r.Name)
 	repositories, _ := farcopy.ReadFindings(r.Name) // Most resources have none, and health tells of a damaged file.
 	s.health(health.Judge(r, health.Context{Now: time.Now(), Service: service, Backup: farcopy.Look(r.Name), Repositories: repositories}))
 	s.service(r.Name, service)

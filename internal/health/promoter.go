@@ -19,18 +19,25 @@ type Service struct {
 	IsStarting bool                // systemd has not finished starting the promoter.
 	Unreadable error               // Why its file cannot be used, or nil.
 	Status     *servicefile.Status // It is nil if no promoter is at work.
+	// Maintenance names the work for which a command stops and starts the service at the moment. It ends within seconds
+	// if that command dies.
+	Maintenance string
 }
 
-// ServiceOf takes the results of servicefile.Look. It returns nil if the resource has no service.
-func ServiceOf(file *servicefile.Service, status *servicefile.Status, err error) *Service {
+// ServiceOf reads this node's files of a resource's service. It returns nil if the resource has no service.
+func ServiceOf(resource string) *Service {
+	file, status, err := servicefile.Look(resource)
 	switch {
 	case err != nil:
 		return &Service{Unreadable: err, Status: status}
 	case file == nil:
 		return nil
 	}
-	return &Service{Mode: file.Mode, OnDiskless: file.OnDiskless, Status: status}
+	return &Service{Mode: file.Mode, OnDiskless: file.OnDiskless, Status: status, Maintenance: servicefile.ReadMove(resource).Maintenance()}
 }
+
+// isInMaintenance reports whether the service is down on purpose, for a command that is still at work. s may be nil.
+func (s *Service) isInMaintenance() bool { return s != nil && s.Maintenance != "" }
 
 // IsHere reports whether the service starts, runs or stops on this node. s may be nil.
 func (s *Service) IsHere() bool {
@@ -64,6 +71,7 @@ func (j *judge) promoter() {
 			f.Advise("Ask again in a moment.", j.askOn(j.Node))
 		}
 		j.add(f)
+	case s.isInMaintenance(): // The restore of a rollback is an obstacle until its end.
 	case s.Status.Obstacle != "":
 		f := Finding{Kind: NoPromoter, Level: Warning, Reason: sentence("The promoter would not start the service: " + s.Status.Obstacle), Doing: doingNothing, Risk: noFailOver,
 			causes: []cause{ofKind(NoPromise, Unresponsive, RestoreUnfinished, SplitBrain)}}
@@ -112,6 +120,9 @@ func (j *judge) serviceStatus(s *Service, journal Command) {
 		f = Finding{Kind: ServiceStuck, Level: Critical, Reason: sentence("The service does not stop on this node: " + status.Stuck),
 			Doing: "The promoter has given up the addresses, demotes by force, and keeps trying.", Risk: "This node cannot run the service until the stop has ended."}
 		f.Advise("End what holds the stop up, or reboot this node.", journal)
+	case s.isInMaintenance():
+		j.note("A command stops the service and starts it again. Its reason is: %s.", s.Maintenance)
+		return
 	case status.FailsEverywhere:
 		f = Finding{Kind: ServiceFailed, Level: Critical, Reason: "The service fails on every node that could run it, so it has stopped moving." + failure, Risk: notServed,
 			Doing: "It stays on this node, and is tried again here, with pauses of up to two minutes."}

@@ -96,6 +96,8 @@ func (j *judge) spareVotes(v *volume) {
 		j.note("%s has quorum with %s. This node could not store its vote for a fail-over.", v.target(), v.votes())
 	case len(stranding) > 0:
 		j.note("%s has quorum with %s, but could not count on it without %s.", v.target(), v.votes(), prose.List(stranding, "or"))
+	case v.Facts.VotesPresent > 1 && len(v.away()) > 0:
+		j.note("%s has quorum with %s, without %s. This node keeps it if one more peer is lost.", v.target(), v.votes(), prose.List(v.away(), "and"))
 	case v.Facts.VotesPresent > 1:
 		j.note("%s has quorum with %s, and keeps it if any one peer is lost.", v.target(), v.votes())
 	default:

@@ -17,6 +17,10 @@ func (j *judge) restore() {
 	if !last.IsUnfinished() {
 		return
 	}
+	if j.Service.isInMaintenance() && last.Doubt == "" {
+		j.note("The state %s is being written.", last.State)
+		return
+	}
 	f := Finding{Kind: RestoreUnfinished, Level: Critical, Doing: "The daemon refuses backups, views and new clients, and no service is started.",
 		Risk: "Programs would take a mix of two states for their data."}
 	giveUp := fmt.Sprintf("'urbdadm restore --give-up %s' on the Primary takes the data as they are.", name)

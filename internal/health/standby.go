@@ -46,7 +46,7 @@ func (s *Service) standbysOf(r *control.Resource) (all standbys) {
 // health of its own node, because that is so for a moment at each boot.
 func (j *judge) standby(s *Service) {
 	all := s.standbysOf(j.r)
-	if !s.IsHere() || s.Mode != servicefile.Run || len(all.ready) > 0 || len(all.unfit) == 0 {
+	if !s.IsHere() || s.isInMaintenance() || s.Mode != servicefile.Run || len(all.ready) > 0 || len(all.unfit) == 0 {
 		return
 	}
 	f := Finding{Kind: NoStandby, Level: Warning, Peer: all.unfit[0], Reason: "No other node could take the service over. " + strings.Join(all.reasons, " "),

@@ -95,6 +95,7 @@ var (
 	RepairLock = add(Row{Root: Run, Pattern: "split-brain-NAME.lock", AtEnd: Removed})
 	RepairHold = add(Row{Root: Run, Pattern: "split-brain-NAME.lock.held-VOLUME", AtRename: Blocks, AtEnd: Removed,
 		Steps: "Let 'urbdadm split-brain OLD --keep' come to its end first. If no repair runs or is to be repeated, remove that file"})
+	RollbackLock = add(Row{Root: Run, Pattern: "rollback-NAME.lock", AtEnd: Removed})
 	Promoter     = add(Row{Root: Run, Pattern: "service/NAME", AtEnd: Removed})
 	BackupStatus = add(Row{Root: Run, Pattern: "backup/NAME.json", AtEnd: Removed})
 	ChangeLock   = add(Row{Root: Run, Pattern: "../urbd-change.NAME.lock"}) // To remove a lock that is held would let a second command in.

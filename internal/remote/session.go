@@ -125,7 +125,7 @@ func (s *Session) lost() error {
 	case errors.Is(err, ErrNoUrbdadm):
 		return fmt.Errorf("%s: %w", s.Host, ErrNoUrbdadm)
 	case hasAnswered:
-		return fmt.Errorf("%s: urbdadm has ended there without an answer (%v). It was killed or has crashed, and that node's log may say why", s.Host, err)
+		return fmt.Errorf("%s: urbdadm has ended there without an answer (%v). It was killed or has crashed. Check that node's log", s.Host, err)
 	}
 	return fmt.Errorf("%s: urbdadm has ended there without an answer (%v). Install the same release of urbd on every node", s.Host, err)
 }

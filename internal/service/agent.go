@@ -31,6 +31,9 @@ const (
 	stepHistory   step = "history"
 	stepPrimary   step = "primary"
 	stepSecondary step = "secondary"
+
+	stepActiveUnits step = "active-units" // List the units of the service that are active.
+	stepStartUnits  step = "start-units"  // Start Units, in the order of the service.
 )
 
 // moveLifetime is how long the promoters obey a move whose command has fallen silent.
@@ -41,7 +44,8 @@ type request struct {
 	Resource string
 	Service  *servicefile.Service
 	Mode     servicefile.Mode
-	Why      string // for stepRepel, as in servicefile.Move
+	Why      string // for stepAttract and stepRepel, as in servicefile.Move
+	Units    []string
 }
 
 // state is what a node has.
@@ -56,11 +60,13 @@ type state struct {
 	IsPrimary    bool
 	IsClient     bool // It is meant to have no disks.
 	HasGoodDisks bool
+	IsRestoring  bool     // A restore has not ended, so no promoter starts the service.
 	Peers        int      // How many are configured.
 	Connected    []string // The names of its connected peers.
 
 	Refusals, Plan []string            // for stepCheck
 	History        servicefile.History // for stepHistory
+	Active         []string            // for stepActiveUnits
 
 	// Doubts name the units that could not be kept to one node. They refuse a set-up, but a service that exists goes on.
 	Doubts []string
@@ -96,6 +102,10 @@ func (s *state) do(q *request, setup string) (err error) {
 		err = servicefile.WriteMove(name, &servicefile.Move{Here: q.Step == stepAttract, Until: servicefile.Now() + moveLifetime, Why: q.Why})
 	case stepHistory:
 		s.History, err = servicefile.ReadHistory(name)
+	case stepActiveUnits:
+		s.Active, err = promoter.ActiveUnits(ctx, name)
+	case stepStartUnits:
+		err = promoter.StartMembers(ctx, name, q.Units)
 	case stepEndMove:
 		err = servicefile.WriteMove(name, nil)
 	case stepPrimary, stepSecondary:
@@ -119,7 +129,7 @@ func (s *state) look(name string) {
 		return
 	}
 	s.IsPrimary, s.HasGoodDisks = r.Info.Role == genl.RolePrimary, promoter.HasGoodDisks(r)
-	s.Peers = len(r.Connections)
+	s.Peers, s.IsRestoring = len(r.Connections), r.Restore().IsUnfinished()
 	s.IsClient = !promoter.IsCandidate(r, &servicefile.Service{})
 	for i := range r.Connections {
 		if c := &r.Connections[i]; c.Info.State == genl.Connected {

@@ -75,7 +75,11 @@ func describe(out io.Writer, s *servicefile.Service) {
 		fmt.Fprintf(out, "  starts %s\n", u)
 	}
 	if s.CheckCommand != "" {
-		fmt.Fprintf(out, "  checks the service with: %s\n", strings.ReplaceAll(shell.Public(s.CheckCommand), shell.Blank, "(not shown)"))
+		public := shell.Public(s.CheckCommand)
+		fmt.Fprintf(out, "  checks the service with: %s\n", strings.ReplaceAll(public, shell.Blank, "(not shown)"))
+		if shell.HasBlank(public) {
+			fmt.Fprintln(out, "    (arguments and values are hidden, because they may hold a password)")
+		}
 	}
 	if s.RebootIfStuck {
 		fmt.Fprintf(out, "  is reset if the service has not stopped after %v\n", s.StopTimeout())

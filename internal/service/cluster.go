@@ -97,6 +97,13 @@ func (j *Job) close() {
 	j.nodes = nil
 }
 
+// drop goes on without a node that has failed.
+func (j *Job) drop(n *node, why error) {
+	fmt.Fprintf(j.Err, "%v\n", why)
+	_ = n.session.Close() // The first error says more.
+	j.nodes = slices.DeleteFunc(j.nodes, func(other *node) bool { return other == n })
+}
+
 func (j *Job) find(fits func(*node) bool) *node {
 	if i := slices.IndexFunc(j.nodes, fits); i >= 0 {
 		return j.nodes[i]

@@ -1,18 +1,21 @@
 package service
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
-// WhileStopped stops the service, calls work, and starts the service again where it was. why is for its history.
+// WhileStopped stops the service, calls work, and starts the service again where it was. why is for its history, and for
+// health, which raises no alarm meanwhile. A paused service stays paused, and gets back only the units that were active.
 //
-// It is a move to no node. The mode stays as it is, and a move ends by itself, so the service starts again within
-// moveLifetime also if this command is killed, or its node fails.
+// It is a move to no node. The mode stays as it is, and a move ends by itself, so a service that is not paused starts
+// again within moveLifetime also if this command is killed, or its node fails.
 func (j *Job) WhileStopped(why string, work func() error) error {
 	defer j.close()
 	for _, host := range j.Hosts {
@@ -20,38 +23,47 @@ func (j *Job) WhileStopped(why string, work func() error) error {
 			return err
 		}
 	}
-	from := j.holder()
-	if from == nil || from.Status == nil || from.Status.Mode != servicefile.Run {
+	s, from := j.service(), j.holder()
+	isPaused := s != nil && s.Mode == servicefile.Paused
+	if isPaused && (from == nil || !from.IsHere) {
+		return work()
+	}
+	if s == nil || from == nil || from.Status == nil || from.Status.Mode == servicefile.Stopped {
 		return fmt.Errorf("no promoter is ready to stop the service. Run 'urbdadm service %s resume' first", j.Resource)
+	}
+	var active []string
+	if isPaused {
+		if err := from.do(stepActiveUnits); err != nil {
+			return fmt.Errorf("%w. If that node has an earlier release of urbd, run 'urbdadm service %s stop' first", err, j.Resource)
+		}
+		active = from.Active
 	}
 	defer j.endMove()
 	fmt.Fprintf(j.Out, "Stopping the service on %s.\n", from.name)
-	if err := j.vacate(why); err != nil {
-		return fmt.Errorf("%w\nThe service starts again by itself", err)
-	}
-	err := j.keepVacant(why, work)
-	if failed := j.steer(from); failed != nil {
-		return errors.Join(err, fmt.Errorf("%w\nThe nodes keep trying to start the service", failed))
-	}
-	fmt.Fprintf(j.Out, "The service runs on %s again.\n", from.name)
-	return err
-}
-
-// repelAll asks the holder last, so that no other node takes the service over.
-func (j *Job) repelAll(why string) error {
-	for _, n := range slices.Backward(j.holderFirst()) {
-		if err := n.ask(request{Step: stepRepel, Why: why}); err != nil {
+	err := j.vacate(why)
+	if err == nil {
+		err = j.keepVacant(why, work)
+		failed := j.bringBack(from, why)
+		if failed == nil && isPaused {
+			return errors.Join(err, j.startActiveUnits(from, active))
+		} else if failed == nil {
 			return err
 		}
+		err = errors.Join(err, failed)
 	}
-	return nil
+	if isPaused {
+		return fmt.Errorf("%w\nThe service stays paused, and may be down. 'urbdadm service %s resume' starts it", err, j.Resource)
+	}
+	return fmt.Errorf("%w\nThe nodes start the service by themselves as soon as they can", err)
 }
 
 // vacate returns when no node has the service.
 func (j *Job) vacate(why string) error {
 	for p := (progress{}); ; time.Sleep(lookPeriod) {
-		if err := j.repelAll(why); err != nil {
-			return err
+		for _, n := range slices.Backward(j.holderFirst()) { // The holder comes last, so that no other node takes the service over.
+			if err := n.ask(request{Step: stepRepel, Why: why}); err != nil {
+				return err
+			}
 		}
 		n := j.find(func(n *node) bool { return n.IsHere || n.isBusy() })
 		if n == nil {
@@ -63,7 +75,8 @@ func (j *Job) vacate(why string) error {
 	}
 }
 
-// keepVacant renews the move for as long as work takes.
+// keepVacant renews the move for as long as work takes. While the command waits for a node that has died, the move ends
+// and another node may start the service. That service is left alone, and work then fails and says so.
 func (j *Job) keepVacant(why string, work func() error) error {
 	done := make(chan error, 1)
 	go func() { done <- work() }()
@@ -72,7 +85,61 @@ func (j *Job) keepVacant(why string, work func() error) error {
 		case err := <-done:
 			return err
 		case <-time.After(time.Second):
-			_ = j.repelAll(why) // If the service starts too early for that, work fails and says so.
+		}
+		j.dropFailing(func(n *node) error {
+			if err := n.do(stepLook); err != nil || j.find(func(n *node) bool { return n.IsHere }) != nil {
+				return err
+			}
+			return n.ask(request{Step: stepRepel, Why: why})
+		})
+	}
+}
+
+// dropFailing does something on each node, and goes on without the nodes on which it fails.
+func (j *Job) dropFailing(do func(*node) error) {
+	for _, n := range slices.Clone(j.nodes) {
+		if err := do(n); err != nil {
+			j.drop(n, err)
 		}
 	}
+}
+
+// lookAtSurvivors has fresh answers of all nodes that still answer, even if one has kept the command waiting.
+func (j *Job) lookAtSurvivors() {
+	for before := -1; before != len(j.nodes); {
+		before = len(j.nodes)
+		j.dropFailing(func(n *node) error { return n.do(stepLook) })
+	}
+}
+
+// bringBack starts the service on the node that had it, unless another node has started it meanwhile.
+func (j *Job) bringBack(from *node, why string) error {
+	j.lookAtSurvivors()
+	to := cmp.Or(j.find(func(n *node) bool { return n != from && n.IsHere }), from)
+	if !slices.Contains(j.nodes, to) {
+		return fmt.Errorf("the service was not started again, because %s does not answer. Check it with 'urbdadm health %s'", from.name, j.Resource)
+	}
+	if err := j.steer(to, why); err != nil {
+		return err
+	}
+	switch {
+	case to != from:
+		fmt.Fprintf(j.Out, "The service runs on %s, which has taken it over meanwhile.\n", to.name)
+	case to.Status.Mode == servicefile.Run:
+		fmt.Fprintf(j.Out, "The service runs on %s again.\n", to.name)
+	}
+	return nil
+}
+
+// startActiveUnits leaves the other units alone, because the administrator may have stopped them to change their programs.
+func (j *Job) startActiveUnits(n *node, active []string) error {
+	if err := n.ask(request{Step: stepStartUnits, Units: active}); err != nil {
+		return fmt.Errorf("%w\nThe service is on %s again, and stays paused. Repair that unit before you resume it", err, n.name)
+	}
+	fmt.Fprintf(j.Out, "The service is on %s again, and stays paused.\n", n.name)
+	if len(active) > 0 {
+		fmt.Fprintf(j.Out, "These units were active, and have been started again: %s.\n", strings.Join(active, ", "))
+	}
+	fmt.Fprintf(j.Out, "'urbdadm service %s resume' ends the pause, and starts the units that do not run.\n", j.Resource)
+	return nil
 }

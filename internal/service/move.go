@@ -132,11 +132,18 @@ func (j *Job) moveRole(from, to *node) error {
 
 func (j *Job) moveService(from, to *node) error {
 	defer j.endMove()
-	err := j.steer(to)
+	err := j.steer(to, "")
 	if err == nil || from == nil || from == to {
 		return err
 	}
-	if back := j.steer(from); back != nil {
+	j.lookAtSurvivors()
+	if third := j.find(func(n *node) bool { return n != from && n != to && n.IsHere }); third != nil {
+		return fmt.Errorf("%w\n%s has taken the service over meanwhile", err, third.name)
+	}
+	if !slices.Contains(j.nodes, from) {
+		return fmt.Errorf("%w\nIt could not be taken back either, because %s does not answer", err, from.name)
+	}
+	if back := j.steer(from, ""); back != nil {
 		return fmt.Errorf("%w\nIt could not be taken back either: %w", err, back)
 	}
 	return fmt.Errorf("%w\nThe service runs on %s again", err, from.name)
@@ -148,18 +155,17 @@ func (j *Job) endMove() {
 	}
 }
 
-// steer has the promoters bring the service to a node, and waits until it runs there.
-func (j *Job) steer(to *node) error {
+// steer has the promoters bring the service to a node, and waits until it runs there. why is as in servicefile.Move.
+func (j *Job) steer(to *node, why string) error {
 	failedBefore := to.failures()
 	for p := (progress{}); ; time.Sleep(lookPeriod) {
 		for _, n := range slices.Backward(j.holderFirst()) { // The holder lets go when all others know who is next.
 			if n == to {
-				if err := n.do(stepAttract); err != nil {
+				if err := n.ask(request{Step: stepAttract, Why: why}); err != nil {
 					return err
 				}
-			} else if err := n.do(stepRepel); err != nil { // The move can do without this node.
-				fmt.Fprintf(j.Err, "%v\n", err)
-				j.nodes = slices.DeleteFunc(j.nodes, func(other *node) bool { return other == n })
+			} else if err := n.ask(request{Step: stepRepel, Why: why}); err != nil { // The move can do without this node.
+				j.drop(n, err)
 			}
 		}
 		switch hasSettled, isIdle := p.note(to.isRunning(), j.find((*node).isBusy) != nil); {
@@ -167,7 +173,7 @@ func (j *Job) steer(to *node) error {
 			return nil
 		case to.failures() > failedBefore:
 			return fmt.Errorf("the service has failed on %s: %s. 'journalctl' there says more", to.name, to.failure())
-		case isIdle:
+		case isIdle, to.IsRestoring:
 			return errors.New(to.name + " has not taken the service:\n" + j.summaries() + "'urbdadm health' there says why")
 		}
 		failedBefore = min(failedBefore, to.failures()) // A promoter forgets old failures.

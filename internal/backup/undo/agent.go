@@ -83,11 +83,14 @@ type standing struct {
 	Service      servicefile.Mode // It is empty without a service.
 	IsUnfinished bool             // A restore has not ended.
 	Restoring    string           // The name of its state, if that is known.
+	Restore      *control.Restore // The record of the last restore. An agent of 0.6 does not tell.
 
 	Home       *farcopy.Home
 	IsRepeated bool
 	Unreadable string // Why Home is not known.
 }
+
+func (s *standing) seesPrimary(name string) bool { return slices.Contains(s.Primaries, name) }
 
 // A Machine is what the agent takes from the program that it runs in.
 type Machine struct {
@@ -105,6 +108,7 @@ type agent struct {
 	job        *restore.Job
 	resource   *restore.Resource
 	isPromoted bool
+	lock       *os.File // It is that of lockRollback.
 }
 
 type outcome struct {
@@ -193,6 +197,7 @@ func standingOf(resource string) (s standing) {
 		s.Down = err.Error()
 		return s
 	}
+	s.Restore = new(r.Restore().Restore)
 	if r.Restore().IsUnfinished() {
 		s.Restoring = r.Restore().State
 	}

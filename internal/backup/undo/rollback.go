@@ -11,6 +11,9 @@ import (
 	"github.com/urbd/urbd/internal/backup"
 	"github.com/urbd/urbd/internal/backup/folder"
 	"github.com/urbd/urbd/internal/backup/restore"
+	"github.com/urbd/urbd/internal/filelock"
+	"github.com/urbd/urbd/internal/folders"
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/proc/program"
 	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/internal/remote"
@@ -28,6 +31,7 @@ type rollback struct {
 	undo   string // The snapshot that gets the present data. It is empty without a sender.
 
 	isChosen bool // The writer has the state open.
+	hasBegun bool // replaceData has been called, which tells what it has done to the data.
 }
 
 // Rollback gives the resource the data of a snapshot or another state, after showing the plan.
@@ -53,7 +57,7 @@ func (j *Job) Rollback(word string) (err error) {
 	}
 	r.isChosen = true
 	defer func() { err = errors.Join(err, r.leave()) }()
-	if r.writer.Service != servicefile.Run {
+	if !r.stopsService() {
 		return r.replaceData()
 	}
 	s := &service.Job{Resource: j.Resource, Out: j.Out, Err: j.Err}
@@ -61,7 +65,7 @@ func (j *Job) Rollback(word string) (err error) {
 		s.Hosts = append(s.Hosts, n.Host)
 	}
 	if r.sender == nil { // No node runs the service during a restore.
-		if err := r.replaceData(); err != nil {
+		if err := r.replaceData(); err != nil || r.writer.Service == servicefile.Paused {
 			return err
 		}
 		return s.SetMode(servicefile.Run)
@@ -70,7 +74,15 @@ func (j *Job) Rollback(word string) (err error) {
 	if err := j.do(r.sender, stepStore, ""); err != nil {
 		return r.notKept(err)
 	}
-	return s.WhileStopped("a rollback to "+word, r.replaceData)
+	err = s.WhileStopped("a rollback to "+word, r.replaceData)
+	if err != nil && !r.hasBegun {
+		return fmt.Errorf("%w.\nThe data were not changed", err)
+	}
+	return err
+}
+
+func (r *rollback) stopsService() bool {
+	return r.writer.Service == servicefile.Run || r.writer.Service == servicefile.Paused
 }
 
 func (r *rollback) plan(word string) (err error) {
@@ -92,11 +104,8 @@ func (r *rollback) plan(word string) (err error) {
 	case len(primaries) == 1:
 		r.writer = primaries[0]
 	}
-	if r.writer.Service == servicefile.Paused {
-		return fmt.Errorf("the service is paused. Run 'urbdadm service %s' with resume or stop first", r.Resource)
-	}
 	for _, host := range r.Hosts {
-		if err := r.missed[host]; err != nil && r.writer.Service == servicefile.Run {
+		if err := r.missed[host]; err != nil && r.stopsService() {
 			return fmt.Errorf("the service has to stop on all nodes: %w", err)
 		}
 	}
@@ -114,24 +123,27 @@ func (r *rollback) plan(word string) (err error) {
 
 func (r *rollback) show(word string) {
 	fmt.Fprintf(r.Out, "Plan to roll %s back to %s, as of %s, from %s:\n\n", r.Resource, word, r.state.Time.UTC().Format(time.RFC3339), r.home.Place)
-	hasService := r.writer.Service == servicefile.Run
 	if r.sender == nil {
 		fmt.Fprintln(r.Out, "  The present data are a part of a restore that has not ended, and are not kept.")
 	} else {
-		if hasService {
+		if r.stopsService() {
 			fmt.Fprintln(r.Out, "  Stop the service.")
 		}
 		fmt.Fprintf(r.Out, "  Keep the present data as the snapshot %s.\n", r.undo)
 	}
 	fmt.Fprintf(r.Out, "  Write the blocks that differ, on %s and so on all nodes.\n", r.writer.Host)
-	if hasService {
+	switch {
+	case r.writer.Service == servicefile.Run:
 		fmt.Fprintln(r.Out, "  Start the service.")
+	case r.writer.Service == servicefile.Paused && r.sender != nil:
+		fmt.Fprintln(r.Out, "  Start those parts of the service that run now. It stays paused.")
 	}
 }
 
 // replaceData is called while no service runs. The volumes are taken first, so that the snapshot has all that is overwritten.
 func (r *rollback) replaceData() (err error) {
 	defer func() { err = errors.Join(err, r.leave()) }()
+	r.hasBegun = true
 	if err := r.do(r.writer, stepClaim, ""); err != nil {
 		return remote.Unchanged(err)
 	}
@@ -142,7 +154,9 @@ func (r *rollback) replaceData() (err error) {
 		fmt.Fprintf(r.Out, "The present data are kept as the snapshot %s.\n", r.undo)
 	}
 	done, err := r.ask(r.writer, request{Do: stepWrite, Name: r.undo})
-	if err != nil {
+	if r.writer.IsLost() {
+		return r.afterLostWriter(err)
+	} else if err != nil {
 		return err
 	}
 	fmt.Fprintf(r.Out, "%s now has the state %s. %s had to be written.\n", r.Resource, r.state.Name(), prose.Bytes(uint64(done.Written)))
@@ -158,12 +172,15 @@ func (r *rollback) replaceData() (err error) {
 
 // notKept names the way out where the place does not take the present data.
 func (r *rollback) notKept(err error) error {
+	if r.sender.IsLost() {
+		return remote.Unchanged(err)
+	}
 	return fmt.Errorf("%w. To go back without keeping the present data, run 'urbdadm restore %s %s --state %s' on the Primary",
 		remote.Unchanged(err), remote.Quote(r.home.Place), r.Resource, r.state.Name())
 }
 
 func (r *rollback) leave() error {
-	if !r.isChosen {
+	if !r.isChosen || r.writer.IsLost() {
 		return nil
 	}
 	r.isChosen = false
@@ -173,6 +190,9 @@ func (r *rollback) leave() error {
 // The rest of this file is the side of the agent.
 
 func (a *agent) choose(ctx context.Context, q *request, place backup.Place) (err error) {
+	if err := a.lockRollback(q.Resource); err != nil {
+		return err
+	}
 	if a.resource, err = restore.FindResource(q.Resource, os.Stderr); err != nil {
 		return err
 	}
@@ -198,6 +218,19 @@ func (a *agent) choose(ctx context.Context, q *request, place backup.Place) (err
 		return err
 	}
 	a.job = job
+	return nil
+}
+
+// lockRollback keeps other rollbacks from this node until the agent ends. A second one would take the first one's
+// promotion for the role to go back to, and would start the service in the middle of the first one's work.
+func (a *agent) lockRollback(resource string) (err error) {
+	path := kept.RollbackLock.Path(folders.Run, resource)
+	if a.lock, err = os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600); err != nil {
+		return err
+	}
+	if filelock.Try(a.lock) != nil {
+		return fmt.Errorf("another rollback of %s is under way. Wait for its end. If its command is gone, end the process that has %s open there", resource, path)
+	}
 	return nil
 }
 

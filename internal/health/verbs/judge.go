@@ -80,7 +80,7 @@ func (c command) judgeResources(names []string, salt string) health.NodeReport {
 	compare, files := j.comparer(resources, confErr), storedFiles(resources)
 	for i := range resources {
 		r, t := &resources[i], j.conf.Local(resources[i].Name)
-		in := health.Context{Node: j.conf.Node, Now: time.Now(), File: compare(r.Name), Service: serviceOf(r.Name), Backup: farcopy.Look(r.Name),
+		in := health.Context{Node: j.conf.Node, Now: time.Now(), File: compare(r.Name), Service: health.ServiceOf(r.Name), Backup: farcopy.Look(r.Name),
 			PeerDisk:            func(_, peer string, volume uint32) string { return peerDisk(t, peer, volume) },
 			IsPromiseConfigured: func(string) bool { return configuresPromise(t) }}
 		in.DamagedFiles, in.Rescued, in.DamagedSnapshots = files[r.Name].damaged, files[r.Name].rescued, files[r.Name].snapshots
@@ -272,8 +272,6 @@ func (j judgement) configNotes(t verb.Local) (notes []string) {
 	}
 	return notes
 }
-
-func serviceOf(resource string) *health.Service { return health.ServiceOf(servicefile.Look(resource)) }
 
 // serviceText is the service of a resource as "health --all-nodes" compares it.
 func serviceText(resource string) string {

@@ -82,7 +82,7 @@ func (c command) judgeStop(names []string) (stopAnswer, error) {
 		r := &running[i]
 		answer.Harms = append(answer.Harms, health.MayStop(r)...)
 		answer.Notes = append(answer.Notes, health.NotesOnDifferences(r)...)
-		service := serviceOf(r.Name)
+		service := health.ServiceOf(r.Name)
 		harms, notes := service.MayStop(r)
 		answer.Harms, answer.Notes = append(answer.Harms, harms...), append(answer.Notes, notes...)
 		if !service.IsHere() && r.Info.Role == genl.RolePrimary && slices.ContainsFunc(r.Devices, func(d control.Device) bool { return d.Info.IsOpen }) {

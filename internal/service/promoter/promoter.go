@@ -121,6 +121,8 @@ func (p *promoter) resume() {
 	case !IsHere(p.resource):
 	case last.Phase == servicefile.Stopping || !exists(permitPath(p.resource)):
 		phase = rules.Halting
+	case last.Phase == servicefile.Running && p.service.Mode == servicefile.Paused: // The end of the pause starts what does not run.
+		phase = rules.Launching
 	case last.Phase == servicefile.Running:
 		phase, p.isInherited = rules.Running, true
 	default:
@@ -146,7 +148,8 @@ func (p *promoter) step() time.Duration {
 	condition := p.watch.condition()
 	p.isQuitting = p.isQuitting || p.watch.seesShutdown() // The watch notes a shutdown before the failure that it causes.
 	f := rules.Facts{Wish: p.wish(move), HasAddresses: len(s.Addresses) > 0, HasMounts: len(s.Mounts) > 0,
-		StopTimeout: s.StopTimeout(), RebootIfStuck: s.RebootIfStuck, Condition: condition}
+		StopTimeout: s.StopTimeout(), RebootIfStuck: s.RebootIfStuck, Condition: condition,
+		DefersUnits: s.Mode == servicefile.Paused}
 	if r != nil {
 		f.Resource = factsOf(r, askedAt)
 		p.trackHolders(r, f.Resource)
@@ -154,6 +157,9 @@ func (p *promoter) step() time.Duration {
 		if r.Facts.RemovedBy != "" { // Without a record, quorum would not stop a service that runs.
 			f.Wish = rules.Leave
 		}
+	}
+	if move.Maintenance() != "" && !move.Here { // Earlier failures say nothing of the data that come.
+		p.machine.ForgetFailures()
 	}
 	f.IsSettled = p.isSettled() && move == nil && p.fileErr == nil // A move ends by itself, and so may an error.
 	f.Now = servicefile.Now()
@@ -194,7 +200,7 @@ func (p *promoter) wish(move *servicefile.Move) rules.Wish {
 	switch {
 	case p.isQuitting || p.service.Mode == servicefile.Stopped:
 		return rules.Leave
-	case p.service.Mode == servicefile.Paused:
+	case p.service.Mode == servicefile.Paused && move.Maintenance() == "":
 		return rules.Freeze
 	case move == nil:
 		return rules.Compete
@@ -281,6 +287,8 @@ func (p *promoter) report(obstacle string) {
 	switch {
 	case m.Phase == rules.Standby:
 		s.Phase = servicefile.Standby
+	case m.Phase == rules.Launching && p.service.Mode == servicefile.Paused && p.done == nil: // The units are the administrator's.
+		s.Phase = servicefile.Running
 	case m.Phase < rules.Running, m.AwaitsRetry(), m.Phase == rules.Running && p.watch.awaitsCheck():
 		s.Phase = servicefile.Starting
 	case m.Phase == rules.Running:

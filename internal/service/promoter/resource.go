@@ -125,6 +125,9 @@ func factsOf(r *control.Resource, askedAt time.Duration) *rules.Resource {
 			f.Primary = c.Net.Name
 		}
 		f.PrimaryIsLost = f.PrimaryIsLost || !isConnected && c.Facts.LastRole == genl.RolePrimary
+		if note := servicefile.ParseNote(c.Facts.ServiceNote); isConnected && note != nil && note.HasFailed {
+			f.PeerHasFailed = true
+		}
 		f.PrimaryReturns = f.PrimaryReturns || c.Facts.PrimaryReturns
 		lacksDisk := slices.ContainsFunc(c.PeerDevices, func(p control.PeerDevice) bool { return p.Info.DiskState != genl.UpToDate })
 		if isConnected && !lacksDisk {

@@ -120,7 +120,17 @@ func RemoveStatus(resource string) error { return os.Remove(RunPath(resource, "s
 type Move struct {
 	Here  bool          `json:"here"` // It is to run on this node, and otherwise on another one.
 	Until time.Duration `json:"until"`
-	Why   string        `json:"why,omitempty"` // The reason for the history, unless an administrator has asked for the move.
+	// Why names the work for which a command stops the service and starts it again, such as a rollback. It is empty if an
+	// administrator has asked for the move.
+	Why string `json:"why,omitempty"`
+}
+
+// Maintenance returns Why. m may be nil.
+func (m *Move) Maintenance() string {
+	if m == nil {
+		return ""
+	}
+	return m.Why
 }
 
 // MovePath returns the file of a move.

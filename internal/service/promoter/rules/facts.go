@@ -11,6 +11,7 @@ type Facts struct {
 	HasMounts     bool
 	StopTimeout   time.Duration
 	RebootIfStuck bool
+	DefersUnits   bool // A start ends before the units, because the service is paused.
 
 	Resource  *Resource // It is nil while the daemon does not answer, does not have the resource, or is taking it over.
 	Condition Condition
@@ -49,6 +50,7 @@ type Resource struct {
 
 	Primary        string // The connected peer that is Primary, or "".
 	PrimaryIsLost  bool   // A peer that is not connected was Primary when it was last heard.
+	PeerHasFailed  bool   // The service has lately failed on a connected peer.
 	PrimaryReturns bool   // The Primary's daemon is being upgraded.
 }
 

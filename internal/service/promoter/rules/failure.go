@@ -50,7 +50,8 @@ func (m *Machine) failurePause() time.Duration {
 	return min(firstFailurePause<<min(m.turns.count-1, 16), lastFailurePause)
 }
 
-func (m *Machine) forgetFailures() { m.Failures, m.Failure, m.turns.count = 0, "", 0 }
+// ForgetFailures makes the earlier failures of the service count no more.
+func (m *Machine) ForgetFailures() { m.Failures, m.Failure, m.turns.count = 0, "", 0 }
 
 // observeTurns lets the service move again when an administrator steps in, or when another node has become fit.
 func (m *Machine) observeTurns(f *Facts) {

@@ -162,7 +162,8 @@ func (m *Machine) serve(f *Facts, d *Decision) {
 		m.Fail(f.Now, f.Condition.Failure)
 		m.turns.failed = f.Condition
 	case m.Phase == Running && f.Now-m.turns.wellSince >= provenHere:
-		m.forgetFailures()
+		m.ForgetFailures()
+	case m.Phase == Launching && f.DefersUnits:
 	case m.job == NoJob && f.Resource != nil:
 		m.begin(jobOf[m.Phase], d)
 	}

@@ -59,10 +59,14 @@ func (m *Machine) watchPrimary(f *Facts) {
 	switch r := f.Resource; {
 	case r == nil || r.Primary == "":
 		s.primarySince = f.Now
+		// A peer has run the service since this node's failure, and has lost it for another reason than a failure.
+		if r != nil && s.primary != "" && !r.PeerHasFailed {
+			m.Failures, m.Failure = 0, ""
+		}
 	case r.Primary != s.primary:
 		s.primary, s.primarySince = r.Primary, f.Now
 	case f.Now-s.primarySince >= provenElsewhere:
-		m.forgetFailures()
+		m.ForgetFailures()
 	}
 }
 

@@ -103,7 +103,7 @@ func (s *site) promises() (all []promise) {
 			all = append(all, promise{m.Name, "may-stop", m})
 		}
 		report := s.health(m)
-		keepsQuorum := len(report.Resources) > 0 && strings.Contains(strings.Join(report.Resources[0].Notes, " "), "keeps it if any one peer is lost")
+		keepsQuorum := len(report.Resources) > 0 && strings.Contains(strings.Join(report.Resources[0].Notes, " "), "keeps it if ")
 		for _, other := range s.nodes {
 			if report.Level == health.OK {
 				all = append(all, promise{m.Name, "health's OK", other})
