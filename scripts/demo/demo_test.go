@@ -139,20 +139,32 @@ func TestPauses(t *testing.T) {
 	}
 }
 
-// A play that fails in the middle, and in its cleanup, gives the first reason and
-// cleans up to the end.
+// A play that fails gives the first reason, shows the nodes, and leaves its lab to the supervisor. After a play that
+// succeeds, the cleanup goes to its end even if a step of it fails.
 func TestStage(t *testing.T) {
-	s := &stage{name: "ext4", began: time.Now()}
-	var order []string
-	err := s.run(func() {
-		s.Cleanup(func() { order = append(order, "first") })
-		s.Cleanup(func() { panic("second") })
-		s.act("something")
-		s.Fatalf("no disk: %d", 7)
-		order = append(order, "went on")
-	})
-	if err == nil || err.Error() != "ext4: no disk: 7" || strings.Join(order, " ") != "first" {
-		t.Errorf("%v, %v", err, order)
+	for _, fails := range []bool{true, false} {
+		var order []string
+		s := &stage{name: "ext4", began: time.Now()}
+		s.diagnose = func() {
+			order = append(order, "diagnosis")
+			s.Fatalf("no status")
+		}
+		err := s.run(func() {
+			s.Cleanup(func() { order = append(order, "first") })
+			s.Cleanup(func() { panic("second") })
+			s.act("something")
+			if fails {
+				s.Fatalf("no disk: %d", 7)
+			}
+			order = append(order, "end")
+		})
+		wantError, wantOrder := "ext4: panic: second", "end first"
+		if fails {
+			wantError, wantOrder = "ext4: no disk: 7", "diagnosis"
+		}
+		if err == nil || firstLines(err.Error(), 1) != wantError || strings.Join(order, " ") != wantOrder {
+			t.Errorf("got %v after %v, want %s after %s", err, order, wantError, wantOrder)
+		}
 	}
 	if err := (&stage{}).run(func() {}); err != nil {
 		t.Error(err)

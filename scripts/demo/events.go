@@ -4,9 +4,6 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
-	"time"
-
-	"github.com/urbd/urbd/scripts/lab"
 )
 
 // syncState is what "urbdsetup events2 --statistics" said of the peer device up to
@@ -66,17 +63,7 @@ func (s *syncState) set(key, value string) {
 // follow begins to collect the events of n's daemon.
 func (n *node) follow() {
 	n.events = n.Start("events", "env", "URBD_EVENTS_PATIENCE=0", n.dir+"/urbdsetup", "events2", "--statistics", resource)
-	n.heard(10*time.Second, "the first events", func(all []syncState) error {
-		if len(all) == 0 {
-			return fmt.Errorf("none came")
-		}
-		return nil
-	})
-}
-
-// heard waits until the events of n are as wanted.
-func (n *node) heard(limit time.Duration, what string, wanted func([]syncState) error) {
-	lab.Eventually(n.s, limit, n.Name+": "+what, func() error { return wanted(parseEvents(n.events.Log())) })
+	n.s.await("the first events on "+n.Name, func() (string, bool) { return "none came", n.mark() > 0 })
 }
 
 // mark is how many events of the peer device there are: watchSync looks at later ones.
@@ -84,9 +71,10 @@ func (n *node) mark() int { return len(parseEvents(n.events.Log())) }
 
 // watchSync shows how a resync from n that began after mark proceeds until both sides
 // are UpToDate. It returns how many KiB it had to go through.
-func (n *node) watchSync(mark int, limit time.Duration) (total int64) {
+func (n *node) watchSync(mark int) (total int64) {
 	b := progressBar{s: n.s}
-	n.heard(limit, "resync", func(all []syncState) error {
+	n.s.await("the resync", func() (string, bool) {
+		all := parseEvents(n.events.Log())
 		began := false
 		for i := mark; i < len(all); i++ {
 			if all[i].Replication == "SyncSource" {
@@ -96,14 +84,12 @@ func (n *node) watchSync(mark int, limit time.Duration) (total int64) {
 		last := &all[len(all)-1]
 		switch {
 		case began && last.finished():
-			return nil
+			return "", true
 		case began:
 			b.show(last, total)
 		}
-		return last.err()
+		return last.String(), false
 	})
 	b.end(total)
 	return total
 }
-
-func (s *syncState) err() error { return fmt.Errorf("it is %v", s) }

@@ -1,12 +1,15 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"syscall"
 )
 
 // cannotPlayHere returns why the play needs a guest, "" if it does not. The demo
@@ -29,9 +32,6 @@ func (p *prepared) cannotPlayHere() string {
 	if err := exec.Command("modprobe", "-qn", "brd").Run(); err != nil {
 		return "the running kernel has no ram disks"
 	}
-	if _, err := os.Stat("/sys/class/net/lab"); err == nil {
-		return "there is a network interface called lab"
-	}
 	return ""
 }
 
@@ -46,7 +46,7 @@ var borrowed = []string{"/etc/urbd.conf", "/var/lib/drbd", "/var/lib/urbd", logD
 func (p *prepared) playHere(ctx context.Context, o options) error {
 	var fresh []string
 	for _, path := range borrowed {
-		if _, err := os.Lstat(path); errors.Is(err, os.ErrNotExist) {
+		if !exists(path) {
 			fresh = append(fresh, path)
 		}
 	}
@@ -55,18 +55,18 @@ func (p *prepared) playHere(ctx context.Context, o options) error {
 			os.Remove(path) // an empty file or directory; anything else stays
 		}
 	}()
-	ctx, cancel := context.WithTimeoutCause(ctx, o.timeout, fmt.Errorf("it ran for longer than %v", o.timeout))
-	defer cancel()
-	args := o.playArgs(p.dir)
-	c := exec.CommandContext(ctx, args[0], args[1:]...)
-	c.Cancel = func() error { return c.Process.Signal(os.Interrupt) }
-	c.Env = append(os.Environ(), "URBD_GUEST=1") // the lab may reshape this machine
-	c.Stdout, c.Stderr = os.Stdout, os.Stdout
-	err := c.Run()
+	err := watchOutput(ctx, o.silence(), os.Stdout, func() bool { return true }, func(ctx context.Context, out io.Writer) error {
+		args := o.args("-supervise", p.dir)
+		c := exec.CommandContext(ctx, args[0], args[1:]...)
+		// The supervisor cleans up even if we, or our whole process group, are killed.
+		c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
+		c.Cancel = func() error { return c.Process.Signal(syscall.SIGTERM) }
+		c.Env = append(os.Environ(), "URBD_GUEST=1") // the lab may reshape this machine
+		c.Stdout, c.Stderr = out, out
+		err := c.Run()
+		return cmp.Or(context.Cause(ctx), err)
+	})
 	p.keepLogs()
-	if ctx.Err() != nil {
-		return context.Cause(ctx)
-	}
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		return p.verdict(exit.ExitCode())
 	}

@@ -6,8 +6,12 @@
 //
 // It needs root, Go and a Debian system; scripts/deps installs the rest. Where the
 // running kernel has ublk, and nobody uses ublk or ram disks, the play runs on this
-// machine; otherwise a guest is booted for it. Nothing stays behind but out/demo with
-// the logs if something went wrong.
+// machine; otherwise a guest is booted for it.
+//
+// No step has a fixed time: the demo waits as long as there is progress, and gives up
+// after -stall without any. A supervisor process removes the play's processes and devices,
+// also after a failure or a signal. Nothing stays behind but out/demo with the logs if
+// something went wrong.
 //
 // Its last line is "demo: OK", or "demo: FAILED: " and the reason.
 package main
@@ -30,17 +34,18 @@ import (
 
 // options are the flags. Those of the second half are for the demo's own use.
 type options struct {
-	fs      string // file systems, separated by commas
-	where   string // auto, here or guest
-	cpus    int
-	mem     int
-	timeout time.Duration
-	keep    bool
+	fs    string // file systems, separated by commas
+	where string // auto, here or guest
+	cpus  int
+	mem   int
+	stall time.Duration
+	keep  bool
 
-	play    string // directory with all that the play needs; "" on the outside
-	copy    string // where to: be the program that copies the tree
-	compare string // where: be the program that compares the copy
-	tty     bool   // the play's output is seen on a terminal
+	supervise string // like play, for the process that starts the play and cleans up after it
+	play      string // directory with all that the play needs; "" on the outside
+	copy      string // where to: be the program that copies the tree
+	compare   string // where: be the program that compares the copy
+	tty       bool   // the play's output is seen on a terminal
 }
 
 func main() {
@@ -49,8 +54,9 @@ func main() {
 	flag.StringVar(&o.where, "where", "auto", "here, guest, or auto: here if the kernel has ublk")
 	flag.IntVar(&o.cpus, "cpus", 2, "virtual CPUs of the guest")
 	flag.IntVar(&o.mem, "mem", 3072, "memory of the guest in MiB")
-	flag.DurationVar(&o.timeout, "timeout", 15*time.Minute, "give up after this time")
+	flag.DurationVar(&o.stall, "stall", 2*time.Minute, "give up after this time without progress")
 	flag.BoolVar(&o.keep, "keep", false, "keep programs and logs in out/demo")
+	flag.StringVar(&o.supervise, "supervise", "", "internal: supervise the play from this `directory`")
 	flag.StringVar(&o.play, "play", "", "internal: run the play from this `directory`")
 	flag.StringVar(&o.copy, "copy", "", "internal: copy the tree to this `directory`")
 	flag.StringVar(&o.compare, "compare", "", "internal: compare this `directory` with the tree")
@@ -61,6 +67,8 @@ func main() {
 		exitOn(treeMain(o))
 	case o.play != "":
 		exitOn(playMain(o))
+	case o.supervise != "":
+		exitOn(superviseMain(o))
 	default:
 		dieWithGoRun()
 		end(outside(o))
@@ -85,7 +93,7 @@ func end(err error) {
 
 // outside prepares everything and has the play run where it can.
 func outside(o options) error {
-	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
+	ctx, stop := interruptible()
 	defer stop()
 	if o.where != "auto" && o.where != "here" && o.where != "guest" {
 		return fmt.Errorf("-where %s: want auto, here or guest", o.where)
@@ -115,12 +123,20 @@ func outside(o options) error {
 	return os.RemoveAll(p.dir)
 }
 
+// interruptible returns a context that ends with a signal, or when the reader of our output has gone.
+func interruptible() (context.Context, context.CancelFunc) {
+	return signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGPIPE)
+}
+
 func say(format string, args ...any) { fmt.Printf("demo: "+format+"\n", args...) }
 
-// playArgs is the command line of the play; dir holds what it needs.
-func (o *options) playArgs(dir string) []string {
-	return []string{dir + "/demo", "-play", dir, "-fs", o.fs, fmt.Sprintf("-tty=%v", o.tty)}
+// args is the command line of the supervisor or the play, as role says; dir holds what they need.
+func (o *options) args(role, dir string) []string {
+	return []string{dir + "/demo", role, dir, "-fs", o.fs, "-stall", o.stall.String(), fmt.Sprintf("-tty=%v", o.tty)}
 }
+
+// silence is how long the play may print nothing. It leaves the play's own waits time to fail first, with a better reason.
+func (o *options) silence() time.Duration { return 2*o.stall + reportInterval }
 
 // quoted makes args a line for a shell.
 func quoted(args []string) string {

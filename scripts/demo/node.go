@@ -20,22 +20,32 @@ type node struct {
 }
 
 func newNode(s *stage, l *lab.Lab, dir, name string) *node {
-	n := &node{Node: l.Node(name), s: s, dir: dir}
-	s.Cleanup(func() {
-		if s.Failed() && n.daemon != nil && n.daemon.Running() {
-			out, err := n.Try(n.dir+"/urbdsetup", "status", resource, "--verbose", "--statistics")
-			if err != nil {
-				out = err.Error()
-			}
-			s.say("status of %s:\n%s", name, out)
-		}
-	})
-	return n
+	return &node{Node: l.Node(name), s: s, dir: dir}
 }
 
-// tool runs one of our programs on n and returns its output.
+// diagnose prints the status of n's daemon, or the log of a daemon that has ended.
+func (n *node) diagnose() {
+	switch {
+	case n.daemon == nil:
+	case n.daemon.Running():
+		n.s.say("status of %s:\n%s", n.Name, n.tool("urbdsetup", "status", resource, "--verbose", "--statistics"))
+	default:
+		n.s.say("the daemon of %s has ended with status %d:\n%s", n.Name, n.daemon.Status(), n.daemon.Log())
+	}
+}
+
+// tool runs one of our programs on n and returns its output. Such a command is a single step, and its end is its progress.
 func (n *node) tool(program string, args ...string) string {
-	return n.Run(append([]string{filepath.Join(n.dir, program)}, args...)...)
+	return n.RunFor(n.s.stall, append([]string{filepath.Join(n.dir, program)}, args...)...)
+}
+
+// work runs a program that uses the replicated device, for as long as its requests get on.
+func (n *node) work(args ...string) { n.finish(args[0], n.Start(filepath.Base(args[0]), args...)) }
+
+// finish waits until a process has succeeded, for as long as requests to the replicated device get on.
+func (n *node) finish(what string, p *lab.Proc) {
+	n.s.await(what+" on "+n.Name, func() (string, bool) { return completedIO(), !p.Running() })
+	p.Done(n.s.stall)
 }
 
 // adm runs urbdadm with the demo's configuration.
@@ -44,12 +54,12 @@ func (n *node) adm(args ...string) string {
 }
 
 func (n *node) startDaemon() {
-	n.daemon = n.StartDaemon(20*time.Second, "urbd", filepath.Join(n.dir, "urbd"), "--log-format", "console")
+	n.daemon = n.StartDaemon(n.s.stall, "urbd", filepath.Join(n.dir, "urbd"), "--log-format", "console")
 }
 
 func (n *node) stopDaemon() {
 	n.daemon.Signal(syscall.SIGTERM)
-	n.daemon.Done(20 * time.Second)
+	n.finish("the end of urbd", n.daemon)
 }
 
 // showStatus prints what an administrator sees.
@@ -61,11 +71,11 @@ func (n *node) showStatus() {
 func (n *node) device() string { return fmt.Sprintf("/dev/ublkb%d", n.status().dev().Minor) }
 
 func (n *node) mount(dev string) {
-	n.Run("mkdir", "-p", mnt)
-	n.Run("mount", dev, mnt)
+	n.work("mkdir", "-p", mnt)
+	n.work("mount", dev, mnt)
 }
 
-func (n *node) umount() { n.Run("umount", mnt) }
+func (n *node) umount() { n.work("umount", mnt) }
 
 // copying is the copy of the tree as it runs.
 type copying struct{ *lab.Proc }
@@ -75,13 +85,13 @@ func (n *node) startCopy() *copying {
 }
 
 func (n *node) compareTree() {
-	n.RunFor(2*time.Minute, n.dir+"/demo", "-play", n.dir, "-compare", mnt)
+	n.work(n.dir+"/demo", "-play", n.dir, "-compare", mnt)
 }
 
 // copied is how many bytes are on the disk. A copy that failed ends the play.
 func (c *copying) copied() int64 {
 	if !c.Running() {
-		c.Done(0)
+		c.Done(time.Minute) // It returns at once.
 	}
 	_, n := lastSync(c.Log())
 	return n

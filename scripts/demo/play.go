@@ -44,6 +44,10 @@ func play(s *stage, dir, kind string, t tree) {
 	l := lab.New(s, lab.Options{Nodes: []string{"alpha", "beta"}, Kind: lab.RAM, DiskMB: diskMB, Modules: []string{"ublk_drv", kind}})
 	c := &cluster{s: s, tree: t, fs: fs}
 	c.alpha, c.beta = newNode(s, l, dir, "alpha"), newNode(s, l, dir, "beta")
+	s.diagnose = func() {
+		s.perform(c.alpha.diagnose)
+		s.perform(c.beta.diagnose)
+	}
 	c.up()
 	c.initialSync()
 	c.makeFileSystem()
@@ -63,7 +67,7 @@ func (c *cluster) up() {
 		n.adm("up", resource)
 	}
 	for _, n := range []*node{c.alpha, c.beta} {
-		n.await(20*time.Second, "connection", (*status).connected)
+		n.await("connection", (*status).connected)
 	}
 	c.alpha.showStatus()
 }
@@ -75,16 +79,16 @@ func (c *cluster) initialSync() {
 	c.alpha.follow()
 	mark := c.alpha.mark()
 	c.alpha.adm("primary", "--force", resource)
-	total := c.alpha.watchSync(mark, 2*time.Minute)
+	total := c.alpha.watchSync(mark)
 	c.s.say("full sync done: %.0f MiB/s", float64(total)/1024/time.Since(start).Seconds())
-	c.beta.await(5*time.Second, "UpToDate on beta", (*status).bothUpToDate)
+	c.beta.await("both UpToDate", (*status).bothUpToDate)
 	c.alpha.showStatus()
 }
 
 func (c *cluster) makeFileSystem() {
 	dev := c.alpha.device()
 	c.s.act("%s and mount of %s on alpha", c.fs.mkfs[0], dev)
-	c.alpha.Run(append(c.fs.mkfs, dev)...)
+	c.alpha.work(append(c.fs.mkfs, dev)...)
 	c.alpha.mount(dev)
 }
 
@@ -97,7 +101,7 @@ func (c *cluster) copyThroughCut() {
 	c.s.act("cutting the cable with %d of %d MB copied; the copy goes on", cp.copied()/1e6, size/1e6)
 	c.alpha.Cut()
 	start := time.Now()
-	lost := c.alpha.await(30*time.Second, "loss of the peer", func(st *status) bool { return !st.connected() })
+	lost := c.alpha.await("loss of the peer", func(st *status) bool { return !st.connected() })
 	c.s.say("writes waited %.1f s, then alpha gave its peer up: %v", time.Since(start).Seconds(), lost)
 	c.awaitCopied(cp, size*2/3)
 	cut := c.alpha.status()
@@ -111,8 +115,8 @@ func (c *cluster) copyThroughCut() {
 	start = time.Now()
 	mark := c.alpha.mark()
 	c.alpha.Mend()
-	changed := c.alpha.watchSync(mark, 90*time.Second)
-	cp.Done(2 * time.Minute)
+	changed := c.alpha.watchSync(mark)
+	c.alpha.finish("the copy", cp.Proc)
 	whole := c.alpha.status().dev().Size
 	c.s.say("resynced %d KiB of %d KiB (%.1f %%), %.1f s after the cable was whole; the copy is complete",
 		changed, whole, 100*float64(changed)/float64(whole), time.Since(start).Seconds())
@@ -121,15 +125,13 @@ func (c *cluster) copyThroughCut() {
 		c.s.Fatalf("the resync went through %d KiB of %d KiB; %d KiB were out of sync", changed, whole, cut.peer().OutOfSync)
 	}
 	c.alpha.umount()
-	c.alpha.await(10*time.Second, "both UpToDate", (*status).bothUpToDate)
+	c.alpha.await("both UpToDate", (*status).bothUpToDate)
 }
 
 func (c *cluster) awaitCopied(cp *copying, bytes int64) {
-	lab.Eventually(c.s, 2*time.Minute, fmt.Sprintf("copy of %d MB", bytes/1e6), func() error {
-		if n := cp.copied(); n < bytes {
-			return fmt.Errorf("%d of %d bytes", n, bytes)
-		}
-		return nil
+	c.s.await(fmt.Sprintf("a copy of %d MB", bytes/1e6), func() (string, bool) {
+		n := cp.copied()
+		return fmt.Sprintf("%d MB copied, %s", n/1e6, completedIO()), n >= bytes
 	})
 }
 
@@ -137,6 +139,7 @@ func (c *cluster) awaitCopied(cp *copying, bytes int64) {
 func (c *cluster) failOver() {
 	c.s.act("fail-over: alpha becomes Secondary, beta Primary")
 	c.alpha.adm("secondary", resource)
+	c.beta.await("both UpToDate", (*status).bothUpToDate)
 	c.beta.adm("primary", resource)
 	c.beta.showStatus()
 	dev := c.beta.device()
@@ -146,7 +149,7 @@ func (c *cluster) failOver() {
 	c.s.say("they are all there, and nothing else is")
 	c.beta.umount()
 	c.s.act("%s on beta", strings.Join(c.fs.check, " "))
-	c.beta.Run(append(c.fs.check, dev)...)
+	c.beta.work(append(c.fs.check, dev)...)
 	c.s.say("it found nothing to repair")
 	c.beta.adm("secondary", resource)
 }
@@ -154,7 +157,7 @@ func (c *cluster) failOver() {
 // compareDisks compares the data area of both lower disks: all but the meta data.
 func (c *cluster) compareDisks() {
 	for _, n := range []*node{c.alpha, c.beta} {
-		n.await(10*time.Second, "both UpToDate", (*status).bothUpToDate)
+		n.await("both UpToDate", (*status).bothUpToDate)
 	}
 	kib := c.beta.status().dev().Size
 	a, b := c.alpha.Disk(0), c.beta.Disk(0)

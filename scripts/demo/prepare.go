@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -86,11 +87,12 @@ const inGuest = "/tmp/demo"
 
 // playInGuest boots a guest and runs the play in it.
 func (p *prepared) playInGuest(ctx context.Context, o options) error {
-	script := fmt.Sprintf("mkdir %[2]s && cp %[1]s/* %[2]s/ 2>/dev/null; exec %[3]s",
-		logDir, inGuest, quoted(o.playArgs(inGuest)))
+	// On a busy machine the copies take minutes, so each one shows its progress by a line.
+	script := fmt.Sprintf(`mkdir %[2]s && for f in %[1]s/*; do echo "demo: the guest gets ${f##*/}"; cp "$f" %[2]s/; done; exec %[3]s`,
+		logDir, inGuest, quoted(o.args("-supervise", inGuest)))
 	c := vm.Config{
-		Args: []string{"sh", "-c", script}, CPUs: o.cpus, MemMB: o.mem, Timeout: o.timeout,
-		Result: p.dir, Stdout: os.Stdout, Stderr: os.Stdout, Say: func(f string, a ...any) { say(f, a...) },
+		Args: []string{"sh", "-c", script}, CPUs: o.cpus, MemMB: o.mem,
+		Result: p.dir, Say: func(f string, a ...any) { say(f, a...) },
 	}
 	for _, own := range []string{"/tmp/", "/run/", "/dev/"} { // a guest has its own
 		if strings.HasPrefix(p.t.Root, own) {
@@ -98,11 +100,17 @@ func (p *prepared) playInGuest(ctx context.Context, o options) error {
 		}
 	}
 	for try := 1; ; try++ {
-		r, err := vm.Run(ctx, c)
+		var r vm.Result
+		booting := func() bool { return exists(filepath.Join(p.dir, "console.log")) } // The downloads come before that.
+		err := watchOutput(ctx, o.silence(), os.Stdout, booting, func(ctx context.Context, out io.Writer) (err error) {
+			c.Stdout, c.Stderr = out, out
+			r, err = vm.Run(ctx, c)
+			return err
+		})
 		if err == nil {
 			return p.verdict(r.Status)
 		}
-		if !p.emulatorFault() || try == tries {
+		if ctx.Err() != nil || !p.emulatorFault() || try == tries {
 			return err
 		}
 		say("WARNING: the emulator broke the guest's kernel, starting again")

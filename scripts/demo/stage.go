@@ -6,17 +6,21 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 )
 
 // stage is what the play happens on. It is the TB of its lab, tells the audience what
-// goes on, and takes everything down at the end.
+// goes on, and takes the lab down after a play that has succeeded.
 type stage struct {
 	name  string
 	tty   bool
-	began time.Time // of the whole demo
+	began time.Time     // of the whole demo
+	stall time.Duration // how long a wait may go without progress
+
+	diagnose func() // prints the state of the nodes after a failure; may be nil
 
 	mu       sync.Mutex
 	failed   bool
@@ -32,34 +36,34 @@ type act struct {
 	began time.Time
 }
 
-// run performs play and cleans up. It returns the reason if something failed.
+// run performs play, and returns the reason if it failed. After a failure the lab is left to the supervisor: the lab would
+// kill the daemons below a mounted file system, and then wait forever for the unmount.
 func (s *stage) run(play func()) error {
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		defer s.caught()
-		play()
-	}()
-	<-done
-	for len(s.cleanups) > 0 {
-		last := len(s.cleanups) - 1
-		clean := s.cleanups[last]
-		s.cleanups = s.cleanups[:last]
-		done := make(chan struct{})
-		go func() { // it may end itself by Fatalf
-			defer close(done)
-			defer s.caught()
-			clean()
-		}()
-		<-done
+	s.perform(play)
+	if !s.Failed() {
+		for _, clean := range slices.Backward(s.cleanups) {
+			s.perform(clean)
+		}
+	} else if s.diagnose != nil {
+		s.perform(s.diagnose)
 	}
-	if s.failed {
+	if s.Failed() {
 		return fmt.Errorf("%s: %s", s.name, s.reason)
 	}
 	return nil
 }
 
-// caught makes a panic a failure: the demo has to leave nothing behind.
+// perform calls a function that may end by Fatalf or by a panic.
+func (s *stage) perform(f func()) {
+	var done sync.WaitGroup
+	done.Go(func() {
+		defer s.caught()
+		f()
+	})
+	done.Wait()
+}
+
+// caught makes a panic a failure with a reason.
 func (s *stage) caught() {
 	if r := recover(); r != nil {
 		stack := make([]byte, 16<<10)
@@ -153,11 +157,10 @@ func playMain(o options) error {
 		return err
 	}
 	for fs := range strings.SplitSeq(o.fs, ",") {
-		s := &stage{name: fs, tty: o.tty, began: began}
+		s := &stage{name: fs, tty: o.tty, began: began, stall: o.stall}
 		if err := s.run(func() { play(s, o.play, fs, t) }); err != nil {
 			reason := firstLines(err.Error(), 2)
-			return errors.Join(errors.New("demo: ended early"),
-				os.WriteFile(filepath.Join(logDir, verdictFile), []byte(reason+"\n"), 0o644))
+			return errors.Join(errors.New(reason), os.WriteFile(filepath.Join(logDir, verdictFile), []byte(reason+"\n"), 0o644))
 		}
 	}
 	return nil

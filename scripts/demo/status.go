@@ -3,9 +3,6 @@ package main
 import (
 	"encoding/json"
 	"fmt"
-	"time"
-
-	"github.com/urbd/urbd/scripts/lab"
 )
 
 // status is what "urbdsetup status --json" says of the demo's only volume.
@@ -69,12 +66,10 @@ func (n *node) status() *status {
 }
 
 // await polls n's status until it is as wanted.
-func (n *node) await(limit time.Duration, what string, wanted func(*status) bool) (st *status) {
-	lab.Eventually(n.s, limit, n.Name+": "+what, func() error {
-		if st = n.status(); !wanted(st) {
-			return fmt.Errorf("it is %v", st)
-		}
-		return nil
+func (n *node) await(what string, wanted func(*status) bool) (st *status) {
+	n.s.await(what+" on "+n.Name, func() (string, bool) {
+		st = n.status()
+		return st.String(), wanted(st)
 	})
 	return st
 }
