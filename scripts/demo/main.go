@@ -9,9 +9,9 @@
 // machine; otherwise a guest is booted for it.
 //
 // No step has a fixed time: the demo waits as long as there is progress, and gives up
-// after -stall without any. A supervisor process removes the play's processes and devices,
-// also after a failure or a signal. Nothing stays behind but out/demo with the logs if
-// something went wrong.
+// after -stall without any, or later on an overloaded machine. A supervisor process removes
+// the play's processes and devices, also after a failure or a signal. Nothing stays behind
+// but out/demo with the logs if something went wrong.
 //
 // Its last line is "demo: OK", or "demo: FAILED: " and the reason.
 package main
@@ -29,6 +29,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/urbd/urbd/scripts/lab"
 	"github.com/urbd/urbd/scripts/lab/vm"
 )
 
@@ -136,7 +137,7 @@ func (o *options) args(role, dir string) []string {
 }
 
 // silence is how long the play may print nothing. It leaves the play's own waits time to fail first, with a better reason.
-func (o *options) silence() time.Duration { return 2*o.stall + reportInterval }
+func (o *options) silence() time.Duration { return lab.Scale(2*o.stall) + reportInterval }
 
 // quoted makes args a line for a shell.
 func quoted(args []string) string {

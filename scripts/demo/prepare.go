@@ -94,6 +94,9 @@ func (p *prepared) playInGuest(ctx context.Context, o options) error {
 		Args: []string{"sh", "-c", script}, CPUs: o.cpus, MemMB: o.mem,
 		Result: p.dir, Say: func(f string, a ...any) { say(f, a...) },
 	}
+	if os.Getenv("URBD_TIME_SCALE") == "" { // A guest cannot see the load of this machine.
+		c.Env = []string{fmt.Sprintf("URBD_TIME_SCALE=%.1f", overload())}
+	}
 	for _, own := range []string{"/tmp/", "/run/", "/dev/"} { // a guest has its own
 		if strings.HasPrefix(p.t.Root, own) {
 			c.Shares = append(c.Shares, p.t.Root)

@@ -21,13 +21,14 @@ import (
 // superviseMain runs the play in a process of its own, and removes all that the play has left, however it ended. The play
 // cannot do that itself: it may be killed, or hang in the kernel on a device whose daemon has died.
 func superviseMain(o options) error {
+	stall := lab.Scale(o.stall)
 	ctx, stop := interruptible()
 	defer stop()
 	args := o.args("-play", o.supervise)
 	play := exec.Command(args[0], args[1:]...)
 	play.Stdout, play.Stderr = os.Stdout, os.Stdout
 	play.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET} // The lab's switch goes with this namespace.
-	return supervise(ctx, play, o.stall, kernelDevices{o.stall})
+	return supervise(ctx, play, stall, kernelDevices{stall})
 }
 
 // devices are the block devices of a play, whose processes are those of the process group.

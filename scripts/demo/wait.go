@@ -6,9 +6,14 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/scripts/lab"
 )
 
 const (
@@ -23,11 +28,22 @@ const (
 	reportInterval = 20 * time.Second
 )
 
+// overload returns how many times slower than usual a program runs here: the load average for each CPU, and at least 1.
+// It is a variable for the sake of tests.
+var overload = func() float64 {
+	var info unix.Sysinfo_t
+	if err := unix.Sysinfo(&info); err != nil {
+		return 1
+	}
+	return max(1, float64(info.Loads[0])/(1<<unix.SI_LOAD_SHIFT)/float64(runtime.NumCPU()))
+}
+
 // A poll returns a description of the present state, and whether the wait is over.
 type poll func() (state string, done bool)
 
 // awaitProgress polls until the wait is over, however long that takes. It fails only if no new state has appeared for the
 // time stall. A return to an earlier state is no progress, so a connection that comes and goes forever ends the wait too.
+// Some steps show nothing until they end, such as the boot of a guest. So an overloaded machine gets that much more time.
 func awaitProgress(ctx context.Context, stall time.Duration, look poll) error {
 	seen := map[string]bool{}
 	var idle time.Duration
@@ -47,14 +63,14 @@ func awaitProgress(ctx context.Context, stall time.Duration, look poll) error {
 			return context.Cause(ctx)
 		case <-time.After(max(pollInterval, time.Since(began))):
 		}
-		idle += min(time.Since(began), longestPoll)
+		idle += time.Duration(float64(min(time.Since(began), longestPoll)) / overload())
 	}
 }
 
 // await is awaitProgress for a step of the play, which a stall ends.
 func (s *stage) await(what string, look poll) {
 	reported := time.Now()
-	err := awaitProgress(context.Background(), s.stall, func() (string, bool) {
+	err := awaitProgress(context.Background(), lab.Scale(s.stall), func() (string, bool) {
 		state, done := look()
 		if !done && time.Since(reported) >= reportInterval {
 			s.say("waiting for %s: %s", what, state)

@@ -10,7 +10,25 @@ import (
 	"time"
 )
 
+func setOverload(t *testing.T, factor float64) {
+	measured := overload
+	t.Cleanup(func() { overload = measured })
+	overload = func() float64 { return factor }
+}
+
+func TestOverloadExtendsAWait(t *testing.T) {
+	setOverload(t, 20)
+	synctest.Test(t, func(t *testing.T) {
+		began := time.Now()
+		err := awaitProgress(t.Context(), time.Minute, func() (string, bool) { return "booting", false })
+		if took := time.Since(began); err == nil || took.Round(time.Minute) != 20*time.Minute {
+			t.Errorf("the wait ended after %v with %v", took, err)
+		}
+	})
+}
+
 func TestWaitEndsOnlyWithoutProgress(t *testing.T) {
+	setOverload(t, 1)
 	const stall = 2 * time.Minute
 	for _, c := range []struct {
 		name  string
@@ -43,6 +61,7 @@ func TestWaitEndsOnlyWithoutProgress(t *testing.T) {
 }
 
 func TestSilentPlayIsCancelled(t *testing.T) {
+	setOverload(t, 1)
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
 		downloaded := func() bool { return time.Since(began) > 10*time.Minute }
