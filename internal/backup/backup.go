@@ -118,12 +118,12 @@ type metDamage struct{ error }
 
 func (m metDamage) Unwrap() error { return m.error }
 
-// Run makes one backup. If that turns out to stand on damaged blocks, it makes a second one, which heals them.
+// Run makes one backup. If that turns out to stand on damaged blocks of a folder, it makes a second one, which heals them.
 func Run(ctx context.Context, o Options) (Result, error) {
 	if err := folder.CheckSnapshotName(o.Snapshot); o.Snapshot != "" && err != nil {
 		return Result{}, err
 	}
-	for mends, mayHeal := 0, true; ; mends++ {
+	for mends, mayHeal := 0, o.Place.Restic == ""; ; mends++ {
 		r, err := o.runOnce(ctx)
 		_, isDamaged := errors.AsType[metDamage](err)
 		switch mayRepeat := errors.Is(err, view.ErrMended) || errors.Is(err, view.ErrOverwritten); {

@@ -389,7 +389,7 @@ func (w *Writer) Prune(ctx context.Context, _ folder.Progress) (p folder.Pruned,
 	case ctx.Err() != nil:
 		return p, context.Cause(ctx)
 	case errors.Is(err, folder.ErrDamaged) && c.damage != "":
-		p.Damage = c.damage
+		return p, err
 	case err != nil && !slices.Contains(warnings, err.Error()):
 		warnings = append(warnings, fmt.Sprintf("Earlier states were not removed or not read back: %v", err))
 	}

@@ -73,7 +73,7 @@ func New(o Options, log zerolog.Logger) (*Agent, error) {
 	if err := errors.Join(atomicfile.MakeDir(volume.Pool), os.Chmod(volume.Pool, 0o700), atomicfile.MakeDir(resourceDir), os.MkdirAll("/run/lock", 0o755)); err != nil {
 		return nil, err
 	}
-	_ = os.RemoveAll(scratchDir) // An earlier agent may have left caches, which only take room.
+	_ = os.RemoveAll(volume.Pool + "/cache") // An agent of 0.6 has kept caches of restic there, which only take room.
 	main := config.DefaultFiles[0]
 	if _, err := os.Stat(main); errors.Is(err, fs.ErrNotExist) {
 		if err := atomicfile.Write(main, fmt.Appendf(nil, "# Written by urbd-csi.\ninclude %q;\n", resourceDir+"/*.res"), 0o644); err != nil {

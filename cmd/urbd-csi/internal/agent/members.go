@@ -205,7 +205,7 @@ func (a *Agent) remove(ctx context.Context, v *volume.Volume, c *volume.Copy) er
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(a.removeDisk(ctx, v), os.RemoveAll(cacheDir+"/"+v.ID)); err != nil {
+	if err := a.removeDisk(ctx, v); err != nil {
 		return err
 	}
 	return removeFile(volume.RecordOf(v.ID))

@@ -3,12 +3,10 @@ package agent
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"sync"
 	"time"
@@ -24,10 +22,6 @@ const (
 	newsPatience = 2 * time.Second
 	// outcomeLasts is how long the agent knows a task that has ended. A controller may have to take over meanwhile.
 	outcomeLasts = 10 * time.Minute
-
-	// cacheDir has a cache of restic for each volume that this node sends, and scratchDir those that last for one task.
-	cacheDir   = volume.Pool + "/cache"
-	scratchDir = cacheDir + "/tasks"
 )
 
 // A job is a task that has a key.
@@ -164,11 +158,7 @@ func (a *Agent) fill(ctx context.Context, t *task.Task, note func(task.Outcome))
 
 // runTask runs the process of a task. note gets the news before its end.
 func (a *Agent) runTask(ctx context.Context, t *task.Task, note func(task.Outcome)) (last task.Outcome) {
-	t.Node, t.Cache = a.Node, filepath.Join(cacheDir, t.Volume)
-	if t.Kind != task.Store {
-		t.Cache = filepath.Join(scratchDir, rand.Text())
-		defer os.RemoveAll(t.Cache)
-	}
+	t.Node = a.Node
 	var said strings.Builder
 	child := exec.CommandContext(ctx, "/proc/self/exe", task.Command)
 	in, inErr := child.StdinPipe()

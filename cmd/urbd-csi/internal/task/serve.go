@@ -57,7 +57,6 @@ func (r *run) do(ctx context.Context) error {
 	if !isKnown {
 		return fmt.Errorf("this agent does not know the task %q. Wait for the end of the upgrade", r.Kind)
 	}
-	r.Location.Env = append(r.Location.Env, "RESTIC_CACHE_DIR="+r.Cache)
 	if len(r.Location.Trusted) > 0 {
 		fd, err := unix.MemfdCreate("authorities", unix.MFD_CLOEXEC)
 		if err != nil {

@@ -63,9 +63,7 @@ type Task struct {
 	Target      *volume.Volume `json:"target,omitempty"`
 	IsBlank     bool           `json:"blank,omitempty"` // Nothing has been written to Target yet, so it has zeroes.
 
-	// The agent sets these.
-	Node  string `json:"node,omitempty"`
-	Cache string `json:"cache,omitempty"` // The folder of restic's cache.
+	Node string `json:"node,omitempty"` // The agent sets it.
 }
 
 // Check refuses a task that no controller has made.
