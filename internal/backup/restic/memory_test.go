@@ -60,7 +60,7 @@ func TestWhichStatesHaveVanished(t *testing.T) {
 }
 
 func TestRepairOnAnotherMachineEndsKeptDamage(t *testing.T) {
-	m, s := Memory{VarLib: t.TempDir(), Place: "restic:/srv/repo"}, &shelf{}
+	m, s := Memory{VarLib: t.TempDir(), Place: "restic:/srv/repo"}, &shelf{now: time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)}
 	s.state(1)
 	s.note("earlier repair", note{IsMended: true})
 	look := func() *catalog {

@@ -37,9 +37,6 @@ func (r *Repository) Do(ctx context.Context, o folder.Order) (out folder.Outcome
 	if err != nil {
 		return out, err
 	}
-	if o.Task == folder.Hold || o.Task == folder.Release || o.Task == folder.Tend {
-		_ = r.protectNotes(ctx, c) // A full store has to be pruned all the same, and each backup warns of the failure.
-	}
 	var s *state
 	if o.Task == folder.Hold || o.Task == folder.Release || o.Task == folder.Suspect {
 		if s, err = c.choose(o.State); err != nil {
@@ -63,6 +60,7 @@ func (r *Repository) Do(ctx context.Context, o folder.Order) (out folder.Outcome
 			err = r.recordDamage(ctx, c, note{Data: s.key, Damage: "a check has failed"})
 		}
 	case folder.Tend:
+		_ = r.protectNotes(ctx, c) // A full store has to be pruned all the same, and each backup warns of the failure.
 		if err = r.setRule(ctx, c, o.Care.Keep); err == nil {
 			err = r.tend(ctx, c, o.Care.Frees)
 		}

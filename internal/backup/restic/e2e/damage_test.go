@@ -145,7 +145,7 @@ func TestUsersForgetInARepositoryOf06(t *testing.T) {
 	s.sh("mkdir repo/locks; cp -a repo untouched; urbdadm restore $PLACE ./before $KEYS")
 
 	t.Log("Once this release has written to it, the data that the policy keeps have their notes.")
-	s.sh("urbdadm backup --pin sample $PLACE $KEYS; " + forgetBy)
+	s.sh("urbdadm backup --prune $PLACE $KEYS; " + forgetBy)
 	s.sh("urbdadm restore $PLACE ./image $KEYS; cmp before image; urbdadm backup --list $PLACE $KEYS", "--keep-last 5")
 
 	t.Log("Before that the settings may be lost. Backups go on, and no default rule removes a state.")
