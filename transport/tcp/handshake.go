@@ -132,7 +132,10 @@ func (p *Params) agree(f *greeting, common wire.Options) (wire.Level, error) {
 		return l, refuse(ErrDialects, "Peer supports protocols %d-%d, but multiple connections are only supported in protocol 110 and above",
 			f.ProtocolMin, high)
 	case l.Version >= level110 && (f.Sender != uint32(p.PeerNodeID) || f.Receiver != uint32(p.NodeID)):
-		if may84 && f.Release != 0 { // a pair that was set up where node-ids did not count
+		// The pair may have been set up where node-ids did not count. DRBD 9 in its mode for the tools of 8.4 then derives
+		// the ids 0 and 1 by another rule than urbdadm. Level 101 has no ids.
+		isSwapped := f.Sender == uint32(p.NodeID) && f.Receiver == uint32(p.PeerNodeID) && max(f.Sender, f.Receiver) == 1
+		if may84 && (f.Release != 0 || isSwapped) {
 			p.MaxVersion = level84
 		}
 		return l, fmt.Errorf("peer presented a node_id of %d and expects %d, instead of %d and %d",
