@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -88,6 +89,7 @@ func TestDumpAsDRBD(t *testing.T) {
 			tree, resources := load(t, file)
 			resources.ResolveAfter(node, noLocal)
 			got := dump(t, tree, resources.StyleFor(node, noLocal))
+			got = regexp.MustCompile(`(?m)^ *cmd-timeout-.*\n`).ReplaceAllString(got, "") // drbdadm 9.22 forgets them.
 			want := drbdadm(t, node, "-c", file, "dump")
 			if diff := cmp.Diff(want, got); diff != "" {
 				t.Errorf("dump differs from drbdadm's (-drbdadm +ours):\n%s", diff)

@@ -233,13 +233,16 @@ func (c *Connection) peerDevices(res *Resource) {
 	}
 }
 
-// forDiskless adds what a diskless peer implies: there is nothing to remember in
-// a bitmap for it, whatever was written, and it may be no tie-breaker for quorum.
+// forDiskless adds what a diskless peer implies: there is nothing to remember in a bitmap for it, and it may be no
+// tie-breaker for quorum. A written "bitmap yes" wins, by which a peer keeps its slot while it lacks its disk for a time.
 func forDiskless(list List, peer *Volume) List {
 	if !peer.Diskless() {
 		return list
 	}
-	list = withLast(list, Find(SectionDisk, "bitmap"))
+	bitmap := Find(SectionDisk, "bitmap")
+	if value, isSet := list.Get(bitmap); !isSet || bitmap.Same(value, "no") {
+		list = withLast(list, bitmap)
+	}
 	if peer.NoTieBreaker {
 		list = withLast(list, Find(SectionDisk, "peer-tiebreaker"))
 	}

@@ -10,8 +10,8 @@ import (
 
 // DumpStyle says how Dump differs from what drbdadm 9.22 prints.
 type DumpStyle struct {
-	// Complete also prints what drbdadm's dump forgets: udev-always-use-vnr,
-	// cmd-timeout-*, the volumes of stacked host sections. Parsing a complete dump gives
+	// Complete also prints what drbdadm's dump forgets: udev-always-use-vnr
+	// and the volumes of stacked host sections. Parsing a complete dump gives
 	// the same tree again.
 	Complete bool
 	// Head returns the comment lines before a resource; nil means none.
@@ -126,13 +126,11 @@ func (d *dumper) global(g *Global) {
 	if g.UsageCount != "" {
 		d.line("usage-count %s;", g.UsageCount)
 	}
-	if d.style.Complete {
-		if g.UdevAlwaysUseVNR {
-			d.line("udev-always-use-vnr;")
-		}
-		for i, name := range []string{"short", "medium", "long"} {
-			number("cmd-timeout-"+name, g.CmdTimeout[i])
-		}
+	if d.style.Complete && g.UdevAlwaysUseVNR {
+		d.line("udev-always-use-vnr;")
+	}
+	for i, name := range []string{"short", "medium", "long"} {
+		number("cmd-timeout-"+name, g.CmdTimeout[i])
 	}
 	d.close()
 	d.line("")

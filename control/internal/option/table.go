@@ -272,7 +272,7 @@ var peerDeviceOptions = in(SectionDisk, GroupPeerDevice,
 	done(number("c-min-rate", 0, 4<<20, "250", UnitKiB, "bytes/second", pd(6, "c_min_rate", 32))).
 		says("A resync has this speed beside applications. At the default it may run faster where they do not suffer. With 0, it does not give way."),
 	done(boolean("bitmap", "yes", pd(7, "bitmap", 1))).
-		says("This node notes in a bitmap slot which blocks the peer misses. urbdadm turns it off for a peer without a disk."),
+		says("This node notes in a bitmap slot which blocks the peer misses. urbdadm turns it off for a peer without a disk, unless the configuration says yes."),
 	done(boolean("resync-without-replication", "yes", pd(8, "resync_without_replication", 1))).
 		says("In a cluster of urbd nodes, the target of a resync gets the applications' new writes only near the end, so that it does not slow them down."),
 	done(boolean("peer-tiebreaker", "yes", pd(9, "peer_tiebreaker", 1))).

@@ -16,7 +16,10 @@ import (
 
 const confDir = "../../../../testdata/conf"
 
-var twiceBitmap = regexp.MustCompile(` --bitmap=(?:yes|no)(.*) --bitmap=no`)
+var twiceBitmap = regexp.MustCompile(` --bitmap=no(.*) --bitmap=no`)
+
+// overriddenBitmap is a written "bitmap yes", which 9.22 overrides and later releases do not.
+var overriddenBitmap = regexp.MustCompile(`( --bitmap=yes.*) --bitmap=no`)
 
 // drbdadm runs the original; DRBD's version is given because no module is loaded.
 func drbdadm(t testing.TB, args ...string) (stdout string, code int) {
@@ -35,7 +38,7 @@ func drbdadm(t testing.TB, args ...string) (stdout string, code int) {
 	}
 	// It adds bitmap=no for a diskless peer to what the configuration says.
 	text := twiceBitmap.ReplaceAllString(out.String(), "$1 --bitmap=no")
-	return text, cmd.ProcessState.ExitCode()
+	return overriddenBitmap.ReplaceAllString(text, "$1"), cmd.ProcessState.ExitCode()
 }
 
 // ours runs urbdadm under its compatible name, found through PATH.
@@ -46,15 +49,15 @@ func ours(args ...string) (stdout, stderr string, code int) {
 	return out.String(), msg.String(), code
 }
 
-// repairs are lines that 9.22 does not print yet.
-var repairs = regexp.MustCompile(`(?m)^\S*meta .* repair-md\n`)
+// laterLines are lines that 9.22 does not print yet.
+var laterLines = regexp.MustCompile(`(?m)^(\S*meta .* repair-md| *cmd-timeout-.*)\n`)
 
 // diskBitmap is an option that 9.22 only knows of peer devices.
 var diskBitmap = regexp.MustCompile(`(?m)^(\S*setup (?:attach|disk-options) .*) --bitmap=\w+`)
 
 // as922 is what we print without what is newer than the original.
 func as922(text string) string {
-	return diskBitmap.ReplaceAllString(repairs.ReplaceAllString(text, ""), "$1")
+	return diskBitmap.ReplaceAllString(laterLines.ReplaceAllString(text, ""), "$1")
 }
 
 func compare(t *testing.T, args ...string) {
