@@ -11,6 +11,7 @@ import (
 	"github.com/urbd/urbd/internal/cli/refusal"
 	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/pattern"
+	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/internal/stored"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/md/mdfile"
@@ -54,8 +55,9 @@ func init() { // the help command reads the table
 		{name: "hexdump-superblock", run: (*call).hexdumpSuperblock, help: "the same as hex dump"},
 		{name: "restore-md", run: (*call).restoreMD, changes: true, args: "[FILE]", help: "write meta data from such a text"},
 		{name: "verify-dump", run: (*call).verifyDump, noOpen: true, args: "[FILE]", help: "only check the text"},
+		{name: "convert-dump", run: (*call).convertDump, noOpen: true, args: "FILE", help: "print such a text as v08, or with another --bitmap-block-size"},
 		{name: "apply-al", run: (*call).applyAL, changes: true, help: "after a crash: mark what was being written as out of sync"},
-		{name: "repair-md", run: (*call).repairMD, changes: true, help: "check that the meta data are where they should be"},
+		{name: "repair-md", run: (*call).repairMD, changes: true, takesID: true, help: "check the meta data, and remove stray bits and UUIDs"},
 		{name: "wipe-md", run: (*call).wipeMD, changes: true, help: "destroy the meta data"},
 		{name: "outdate", run: (*call).outdate, changes: true, help: "the peer has newer data"},
 		{name: "invalidate", run: (*call).invalidate, changes: true, help: "the data are not to be used"},
@@ -97,7 +99,11 @@ func (c *call) run() error {
 		return nil
 	}
 	if len(args) < 2 {
-		c.usage(e.stderr)
+		out := e.stderr
+		if e.underDRBDName() {
+			out = e.stdout
+		}
+		c.usage(out)
 		return failPrinted(exitUsage, refusal.Because("arguments are missing").Then("%s", commandLine))
 	}
 	cmd, err := c.parse(args)
@@ -151,6 +157,10 @@ func (c *call) parse(args []string) (*command, error) {
 
 func (c *call) command(name string) (*command, error) {
 	i := slices.IndexFunc(commandTable, func(cmd command) bool { return cmd.name == name })
+	if name == "cbt-dump" {
+		return nil, fail(exitUsage, refusal.Because("urbd does not implement changed block tracking, so there is no command 'cbt-dump'.").
+			Then("Use DRBD's own drbdmeta for that, or 'urbdadm backup' for backups."))
+	}
 	if i < 0 {
 		return nil, fail(exitUsage, refusal.Because("Unknown command '%s'.", name).
 			Then("%s", adviseOnCommand(name)))
@@ -176,9 +186,16 @@ func (c *call) command(name string) (*command, error) {
 	return cmd, c.checkSurplus(cmd)
 }
 
-// onlyForCreateMD are options that all other commands would ignore.
-var onlyForCreateMD = []string{"effective-size", "diskful-peers", "bitmap-block-size", "initial-current-uuid",
-	"consistent", "uptodate", "peers-outdated", "rotate-uuids", "checksums", "no-checksums"}
+// commandsOfOption has the options that only some commands take. All others would ignore them.
+var commandsOfOption = []struct {
+	options, commands []string
+}{
+	{[]string{"effective-size", "diskful-peers", "initial-current-uuid", "consistent", "uptodate", "peers-outdated", "rotate-uuids",
+		"checksums", "no-checksums"}, []string{"create-md"}},
+	{[]string{"bitmap-block-size", "bitmap-slots"}, []string{"create-md", "convert-dump"}},
+	{[]string{"peers"}, []string{"create-md", "restore-md", "convert-dump"}},
+	{[]string{"max-peers"}, []string{"restore-md", "verify-dump"}},
+}
 
 // checkSurplus refuses the arguments and options that cmd would ignore.
 func (c *call) checkSurplus(cmd *command) error {
@@ -189,9 +206,11 @@ func (c *call) checkSurplus(cmd *command) error {
 	if cmd.name == "create-md" && c.version == md.V08 && len(c.args) == 1 && strings.Trim(c.args[0], "0123456789") != "" {
 		return fail(exitUsage, refusal.Because("Excess arguments: %s", c.args[0]).Then("Leave it out: meta data of version 8 know one peer only."))
 	}
-	for _, name := range onlyForCreateMD {
-		if c.opt.given[name] && cmd.name != "create-md" {
-			return fail(exitBadInput, refusal.Because("The --%s option is only allowed with create-md", name).Then("Leave --%s out.", name))
+	for _, rule := range commandsOfOption {
+		for _, name := range rule.options {
+			if c.opt.given[name] && !slices.Contains(rule.commands, cmd.name) {
+				return fail(exitBadInput, refusal.Because("The --%s option is only allowed with %s", name, prose.List(rule.commands, "and")).Then("Leave --%s out.", name))
+			}
 		}
 	}
 	return nil
@@ -252,14 +271,10 @@ func (c *call) open(cmd *command) error {
 	if err != nil {
 		return fail(exitUsage, refusal.Because("%w", err).Then("%s", c.adviseOnOpen(err)))
 	}
-	if !dev.block {
-		why := refusal.Because("'%s' is not a block device!", c.device).
-			Then("Name a block device. 'losetup' makes one of a file, and --force works on the file itself.")
-		if !c.opt.force {
-			dev.Close()
-			return fail(exitUsage, why)
-		}
-		fmt.Fprintln(c.stderr, why)
+	if !dev.block && !c.opt.force {
+		dev.Close()
+		return fail(exitUsage, refusal.Because("'%s' is not a block device!", c.device).
+			Then("Name a block device. 'losetup' makes one of a file, and --force works on the file itself."))
 	}
 	c.dev = dev
 	return nil
@@ -313,7 +328,7 @@ func (c *call) load() (*mdfile.File, error) {
 
 func (c *call) checkVersion(f *mdfile.File) error {
 	if f.Super.Version == c.version {
-		return nil
+		return f.Super.CheckFields()
 	}
 	return &md.Error{Problem: md.UnknownVersion, Detail: fmt.Sprintf("%v Magic number not found, it is %v", c.version, f.Super.Version)}
 }

@@ -44,6 +44,9 @@ func (c *call) createMD() error {
 	case err != nil:
 		return err
 	}
+	if c.namesSlots() && (old == nil || old.Super.Version != md.V09 || c.version != md.V08) {
+		return refuseNeedlessChoice()
+	}
 	if old != nil {
 		done, err := c.replace(old)
 		if done || err != nil {
@@ -54,7 +57,7 @@ func (c *call) createMD() error {
 	if err != nil {
 		return err
 	}
-	if err := c.checkData(l); err != nil {
+	if err := c.checkData(sb, l); err != nil {
 		return err
 	}
 	if err := c.wipeOverlapped(l); err != nil {
@@ -72,10 +75,6 @@ func (c *call) fresh() (md.Superblock, error) {
 	ring, err := c.ring()
 	if err != nil {
 		return md.Superblock{}, err
-	}
-	if b := c.opt.bitmapBlock; b < unit.BlockSize || b > 1<<20 || b&(b-1) != 0 {
-		return md.Superblock{}, fail(exitBadInput, refusal.Because("bitmap-block-size %d is not supported: say a power of two from 4k to 1M", b).
-			Then("Correct --bitmap-block-size, or leave it out."))
 	}
 	sb, err := md.New(c.version, md.Shape{
 		Placement:   c.placement,
@@ -113,7 +112,7 @@ func (c *call) maxPeers() (uint32, error) {
 // tooSmall words the refusal of a device as drbdmeta does.
 func (c *call) tooSmall(err error) error {
 	if bad, ok := errors.AsType[*md.Error](err); !ok || bad.Problem != md.TooSmall {
-		return fail(exitBadInput, refusal.Because("%v", err).
+		return fail(exitBadInput, refusal.Because("%s", detailOf(err)).
 			Then("Correct the options of create-md. 'urbdmeta --help' explains them."))
 	}
 	if at := uint64(max(c.placement, 0)) * md.IndexedBytes; at >= c.dev.size {
@@ -130,7 +129,12 @@ func (c *call) preset(sb *md.Superblock) error {
 	if err != nil {
 		return err
 	}
-	if sb.EffectiveSize = unit.Sector(c.opt.effectiveSize); sb.EffectiveSize > l.MaxData {
+	sb.EffectiveSize = c.effectiveSize()
+	if sb.EffectiveSize > l.MaxData && c.actsAsDRBDMeta() {
+		fmt.Fprintf(c.stderr, "effective-size is reduced to the %d sectors that are left\n", l.MaxData)
+		sb.EffectiveSize = l.MaxData
+	}
+	if sb.EffectiveSize > l.MaxData {
 		return fail(exitBadInput, refusal.Because("effective-size %d sectors is more than the %d that are left", sb.EffectiveSize, l.MaxData).
 			Then("Lower --effective-size, or make %s larger.", c.device))
 	}
@@ -149,6 +153,15 @@ func (c *call) preset(sb *md.Superblock) error {
 		}
 	}
 	return c.presetUUIDs(sb)
+}
+
+// effectiveSize returns the value of --effective-size. A number without a unit counts sectors for drbdmeta, and bytes
+// for urbdmeta.
+func (c *call) effectiveSize() unit.Sector {
+	if c.opt.effectiveSizeIsPlain && c.actsAsDRBDMeta() {
+		return unit.Sector(c.opt.effectiveSize)
+	}
+	return unit.SectorsOf(c.opt.effectiveSize)
 }
 
 func (c *call) presetUUIDs(sb *md.Superblock) error {
@@ -198,7 +211,7 @@ func placementName(p md.Placement) string {
 // replace asks what to do with the meta data that are there. done: they were
 // converted.
 func (c *call) replace(old *mdfile.File) (done bool, err error) {
-	if c.placement == md.Internal || c.placement == md.FlexInternal {
+	if c.isInternal() {
 		fmt.Fprintf(c.stderr, "You want me to create a %v style %s meta data block.\n", c.version, placementName(c.placement))
 		fmt.Fprintf(c.stderr, "There appears to be a %v %s meta data block\n", old.Super.Version, placementName(c.placement))
 		fmt.Fprintf(c.stderr, "already in place on %s at byte offset %d\n", c.device, old.Layout.Superblock)
@@ -218,35 +231,6 @@ func (c *call) replace(old *mdfile.File) (done bool, err error) {
 	return false, nil
 }
 
-// convert rewrites the superblock in the other version. Bitmap and activity log
-// stay where they are, unless the device has grown.
-func (c *call) convert(old *mdfile.File) (err error) {
-	if old.Super.Unclean() {
-		return c.unclean()
-	}
-	if old, err = c.inPlace(old); err != nil {
-		return err
-	}
-	if c.version == md.V09 {
-		if peers, err := c.maxPeers(); err != nil {
-			return err
-		} else if peers != 1 {
-			fmt.Fprintf(c.stderr, "Warning: setting max_peers to 1 instead of %d\n\n", peers)
-		}
-		old.Super, err = old.Super.ToV09(c.opt.nodeID, c.opt.force)
-	} else {
-		old.Super, err = old.Super.ToV08(c.opt.force)
-	}
-	if _, ok := errors.AsType[*md.LossError](err); ok {
-		return fail(exitFailed, refusal.Because("%v\nName the peer with --node-id, or use --force to accept that.\nConversion failed.", err).
-			Then("Nothing was changed. Repeat the command with one of these options."))
-	}
-	if err != nil {
-		return err
-	}
-	return c.finish(old, old.StoreConverted())
-}
-
 // create writes fresh meta data in the place of old, which may be nil.
 func (c *call) create(sb md.Superblock, old *mdfile.File) error {
 	fmt.Fprintln(c.stdout, "initializing activity log")
@@ -257,10 +241,15 @@ func (c *call) create(sb md.Superblock, old *mdfile.File) error {
 	}
 	f, err := c.createWithSumsIfDue(place, sb, old)
 	progress.line.Set("")
-	if err == nil {
-		fmt.Fprintf(c.stderr, "initializing bitmap (%s) to all zero\n", ppsize(f.FreshBitmap()>>10))
+	if err != nil {
+		return err
 	}
-	return c.finish(f, err)
+	if c.opt.bitmapMode == bitmapSetAll {
+		fmt.Fprintf(c.stderr, "initializing bitmap (%s) to all one\n", ppsize(f.FreshBitmap()>>10))
+		return c.finish(f, f.MarkAll())
+	}
+	fmt.Fprintf(c.stderr, "initializing bitmap (%s) to all zero\n", ppsize(f.FreshBitmap()>>10))
+	return c.finish(f, nil)
 }
 
 // finish reports what became of f.

@@ -6,6 +6,7 @@ import (
 	"github.com/urbd/urbd/internal/cli/refusal"
 	"github.com/urbd/urbd/internal/ondisk/signature"
 	"github.com/urbd/urbd/replication/md"
+	"github.com/urbd/urbd/replication/unit"
 )
 
 const refusedTruncate = `
@@ -14,7 +15,8 @@ would corrupt data and result in
 'access beyond end of device' errors.
 You need to either
    * use external meta data (recommended)
-   * shrink that filesystem first
+   * shrink that filesystem by at least %d kB first
+   * grow %s by at least %d kB
    * zero out the device (destroy the filesystem)
 Operation refused.
 `
@@ -27,14 +29,14 @@ You should be very sure that you mean it.
 Operation refused.
 `
 
-// checkData looks for data that meta data at l would damage, and asks or refuses.
-func (c *call) checkData(l md.Layout) error {
+// checkData looks for data that the meta data sb at l would damage, and asks or refuses.
+func (c *call) checkData(sb md.Superblock, l md.Layout) error {
 	found, ok, err := signature.Read(c.dev, c.dev.size)
 	if err != nil || !ok {
 		return err
 	}
 	fmt.Fprintf(c.stdout, "md_offset %d\nal_offset %d\nbm_offset %d\n\nFound %s\n", l.Superblock, l.AL, l.Bitmap, found.Name)
-	if err := c.checkUse(found, l); err != nil {
+	if err := c.checkUse(found, sb, l); err != nil {
 		return err
 	}
 	if !c.confirmed("Do you want to proceed?") {
@@ -45,19 +47,19 @@ func (c *call) checkData(l md.Layout) error {
 
 // checkUse compares what the data need with what the meta data leave: internal
 // ones the space before them, others nothing.
-func (c *call) checkUse(found signature.Signature, l md.Layout) error {
-	internal := c.placement == md.Internal || c.placement == md.FlexInternal
+func (c *call) checkUse(found signature.Signature, sb md.Superblock, l md.Layout) error {
 	left := l.MaxData.Bytes()
 	switch {
 	case !found.Known:
 		fmt.Fprint(c.stdout, "\n ==> This might destroy existing data! <==\n")
 		return nil
-	case !internal || found.Bytes == 0:
+	case !c.isInternal() || found.Bytes == 0:
 		return c.refuseData(refusedUnknown)
 	}
 	fmt.Fprintf(c.stdout, "%12d kB data area apparently used\n%12d kB left usable by current configuration\n", found.Bytes>>10, left>>10)
 	if found.Bytes > left {
-		return c.refuseData(refusedTruncate)
+		growth, _ := sb.Shape(c.placement, c.dev.size).GrowthFor(unit.SectorsOf(found.Bytes))
+		return c.refuseData(fmt.Sprintf(refusedTruncate, (found.Bytes-left+1023)>>10, c.device, growth>>10))
 	}
 	fmt.Fprint(c.stdout, "\nEven though it looks like this would place the new meta data into\nunused space, you still need to confirm, as this is only a guess.\n")
 	return nil

@@ -29,6 +29,8 @@ const (
 	exitUsage     = 20 // also: a device that cannot be used
 	exitTruncates = 40 // create-md would cut off a file system
 	exitNoMD      = 255
+
+	exitNeedsRepair = 255 // repair-md --tentative has found something
 )
 
 // exitError ends the program with a code.

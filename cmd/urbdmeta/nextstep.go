@@ -20,6 +20,9 @@ const commandLine = "Write the command as in 'urbdmeta 1 v09 /dev/sdb internal d
 // because the programs that call it so may match them.
 func (e *env) underDRBDName() bool { return strings.HasPrefix(filepath.Base(e.argv[0]), "drbd") }
 
+// actsAsDRBDMeta reports whether the caller expects the defaults of drbdmeta where those of urbdmeta differ.
+func (e *env) actsAsDRBDMeta() bool { return e.underDRBDName() || e.isForDRBDAdm }
+
 // nextStep returns what to do about any error of a command.
 func (c *call) nextStep(err error) string {
 	otherwise := "Remove that cause, and repeat the command."

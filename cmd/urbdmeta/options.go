@@ -16,7 +16,11 @@ type options struct {
 
 	nodeID        int // -1 not given
 	maxBioSize    uint64
-	effectiveSize uint64 // sectors
+	effectiveSize uint64 // bytes, or the number as it was typed if effectiveSizeIsPlain
+	keptPeers     uint64 // a mask of node ids
+	keptSlots     uint64 // a mask of bitmap slots
+	maxPeers      uint32 // 0 not given
+	bitmapMode    string
 	diskfulPeers  uint64
 	stripes       uint64
 	stripeKB      uint64
@@ -31,6 +35,8 @@ type options struct {
 	rotateUUIDs   bool
 	checksums     bool
 	noChecksums   bool
+
+	effectiveSizeIsPlain bool // The number has no unit.
 
 	given map[string]bool
 }
@@ -58,26 +64,32 @@ var optionTable = []option{
 	flagOption("ignore-sanity-checks", 0, "Let create-md go on although it cuts off the end of the data.", func(o *options) *bool { return &o.ignoreSanity }),
 	{"node-id", 'i', "N", "Name the peer for get-gi, show-gi, set-gi and forget-peer, and for create-md when it converts v08.", setNodeID},
 	{"peer-max-bio-size", 'p', "BYTES", "Have create-md record the largest request that the peer is known to take.", setMaxBioSize},
-	{"effective-size", 'Z', "SIZE", "Have create-md record this size of the volume, in bytes or with K, M, G, T or s.", setEffectiveSize},
+	{"effective-size", 'Z', "SIZE", "Have create-md record this size of the volume, with K, M, G, T or s. A plain number counts bytes, and sectors under the name drbdmeta.", setEffectiveSize},
 	{"diskful-peers", 'D', "IDS", "Have create-md record that these node ids have a disk, as in 1,2 or the mask 0x6.", func(o *options, v string) (err error) {
 		o.diskfulPeers, err = nodeMask(v)
 		return err
 	}},
 	{"al-stripes", 's', "N", "Have create-md or restore-md spread the activity log over this many stripes.", func(o *options, v string) (err error) {
 		o.stripesGiven = true
-		o.stripes, err = size(v, 1)
+		o.stripes, err = size(v)
 		return err
 	}},
 	{"al-stripe-size-kB", 'z', "KB", "Give each stripe of the activity log this size.", func(o *options, v string) (err error) {
 		o.stripesGiven = true
-		o.stripeKB, err = size(v, 1)
+		o.stripeKB, err = size(v)
 		return err
 	}},
-	{"bitmap-block-size", 'B', "BYTES", "Have create-md let one bit of the bitmap stand for this much data: a power of two from 4k to 1M.", func(o *options, v string) (err error) {
-		o.bitmapBlock, err = size(v, 1)
+	{"bitmap-block-size", 'B', "BYTES", "Have create-md or convert-dump let one bit of the bitmap stand for this much data: a power of two from 4k to 1M.", setBitmapBlock},
+	{"initialize-bitmap", 'b', "MODE", "With set-all, have create-md mark all blocks. With zeroout or pwrite it marks none, even when it converts. automatic and skip change nothing.", setBitmapMode},
+	{"max-peers", 0, "N", "Have restore-md write this many bitmap slots.", setMaxPeers},
+	{"peers", 0, "IDS", "Name the node ids that keep their bitmap slots in a conversion to v08, or under --max-peers.", func(o *options, v string) (err error) {
+		o.keptPeers, err = nodeMask(v)
 		return err
 	}},
-	{"initialize-bitmap", 'b', "MODE", "This may be automatic, zeroout or pwrite. create-md clears the bitmap in any case.", checkBitmapMode},
+	{"bitmap-slots", 0, "N", "Name by its number the bitmap slot that a conversion to v08 keeps.", func(o *options, v string) (err error) {
+		o.keptSlots, err = nodeMask(v)
+		return err
+	}},
 	{"initial-current-uuid", 0, "UUID", "Have create-md begin with this data generation: 16 hex digits, or the word generate.", func(o *options, v string) error { o.currentUUID = v; return nil }},
 	flagOption("consistent", 0, "Have create-md mark the data as consistent.", func(o *options) *bool { return &o.consistent }),
 	flagOption("uptodate", 0, "Have create-md mark the data as UpToDate.", func(o *options) *bool { return &o.upToDate }),
@@ -103,32 +115,58 @@ func setNodeID(o *options, v string) error {
 const maxBioSize = 1 << 20
 
 func setMaxBioSize(o *options, v string) (err error) {
-	if o.maxBioSize, err = size(v, 1); err != nil || o.maxBioSize > maxBioSize {
+	if o.maxBioSize, err = size(v); err != nil || o.maxBioSize > maxBioSize {
 		return fmt.Errorf("peer-max-bio-size out of range (0...1M)")
 	}
 	return nil
 }
 
-// checkBitmapMode accepts those of drbdmeta's modes that end in a clear bitmap.
-func checkBitmapMode(_ *options, v string) error {
-	switch v {
-	case "automatic", "zeroout", "pwrite":
-		return nil
+// These are the values of --initialize-bitmap.
+const (
+	bitmapAutomatic = "automatic"
+	bitmapZeroOut   = "zeroout"
+	bitmapPwrite    = "pwrite"
+	bitmapSetAll    = "set-all"
+	bitmapSkip      = "skip" // A new bitmap is cleared all the same, because old bits would cause a needless resync.
+)
+
+func setBitmapMode(o *options, v string) error {
+	modes := []string{bitmapAutomatic, bitmapZeroOut, bitmapPwrite, bitmapSetAll, bitmapSkip}
+	if !slices.Contains(modes, v) {
+		return fmt.Errorf("invalid initialize-bitmap-mode \"%s\", should be one of %s", v, strings.Join(modes, ", "))
 	}
-	return fmt.Errorf("invalid initialize-bitmap-mode \"%s\", should be one of automatic, zeroout, pwrite", v)
+	o.bitmapMode = v
+	return nil
 }
 
-func setEffectiveSize(o *options, v string) error {
-	n, err := size(v, 1)
-	o.effectiveSize = n / 512
+func setBitmapBlock(o *options, v string) error {
+	n, err := size(v)
+	if err != nil || n < 4<<10 || n > 1<<20 || n&(n-1) != 0 {
+		return fmt.Errorf("bitmap-block-size must be a power of 2 within [4k .. 1M], not '%s'", v)
+	}
+	o.bitmapBlock = n
+	return nil
+}
+
+func setMaxPeers(o *options, v string) error {
+	n, err := strconv.ParseUint(v, 10, 32)
+	if err != nil || n < 1 || n > 31 {
+		return fmt.Errorf("max-peers out of range (1...31)")
+	}
+	o.maxPeers = uint32(n)
+	return nil
+}
+
+func setEffectiveSize(o *options, v string) (err error) {
+	o.effectiveSize, err = size(v)
+	o.effectiveSizeIsPlain = strings.Trim(v, "0123456789") == ""
 	return err
 }
 
-// size reads a number with an optional unit: s sectors, K, M, G, T, P bytes;
-// without a unit it counts def bytes.
-func size(v string, def uint64) (uint64, error) {
+// size reads a number with an optional unit: s sectors, K, M, G, T, P bytes.
+func size(v string) (uint64, error) {
 	units := map[byte]uint64{'s': 512, 'k': 1 << 10, 'm': 1 << 20, 'g': 1 << 30, 't': 1 << 40, 'p': 1 << 50}
-	factor := def
+	factor := uint64(1)
 	if n := len(v); n > 1 {
 		if f, ok := units[v[n-1]|0x20]; ok {
 			v, factor = v[:n-1], f
@@ -145,7 +183,7 @@ func size(v string, def uint64) (uint64, error) {
 // anywhere, long ones may be shortened as long as they are unique, and "--" ends
 // them.
 func parse(args []string) (options, []string, error) {
-	o := options{nodeID: -1, stripes: 1, stripeKB: 32, bitmapBlock: 4096, format: "auto", given: map[string]bool{}}
+	o := options{nodeID: -1, stripes: 1, stripeKB: 32, bitmapBlock: 4096, bitmapMode: bitmapAutomatic, format: "auto", given: map[string]bool{}}
 	var rest []string
 	for s := (getopt.Scanner{Rest: args, Options: acceptedOptions}); s.More(); {
 		switch item, mistake := s.Next(); {

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -141,6 +142,10 @@ func TestDumpAndRestoreLikeDrbdmeta(t *testing.T) {
 		if version == "v08" {
 			want, got = flags08.ReplaceAllString(want, "${1}00000000;"), flags08.ReplaceAllString(got, "${1}00000000;")
 		}
+		if head, _, isV09 := strings.Cut(want, "bitmap[0]"); isV09 { // drbdmeta 9.22 also prints the padding of the bitmap.
+			again := must(t, urbdmeta(t, want, args(name, "convert-dump", "-")...)).stdout
+			want = head + again[strings.Index(again, "bitmap[0]"):]
+		}
 		if diff := cmp.Diff(normalised(want), normalised(got)); diff != "" {
 			t.Fatalf("(-drbdmeta +urbdmeta)\n%s", diff)
 		}
@@ -255,14 +260,15 @@ func TestApplyALLikeDrbdmeta(t *testing.T) {
 						t.Fatal(err)
 					}
 				})
-				b := clone(t, a)
+				b, before := clone(t, a), dropBitsBeyondEnd(t, clone(t, a))
 				got := urbdmeta(t, "", "--force", "12", "v09", a, "internal", "apply-al")
 				want := drbdmeta(t, "--force", "12", "v09", b, "internal", "apply-al")
 				if (got.code == 0) != (want.code == 0) {
 					t.Fatalf("exit %d, drbdmeta %d\n%s\n%s", got.code, want.code, got.stderr, want.stderr)
 				}
-				if g, w := marked.FindString(got.stderr), marked.FindString(want.stderr); g != w {
-					t.Errorf("%q, drbdmeta %q", g, w)
+				newly := dropBitsBeyondEnd(t, b) - before
+				if g := marked.FindStringSubmatch(got.stderr); (g != nil) != marked.MatchString(want.stderr) || g != nil && g[1] != outOfSync(newly) {
+					t.Errorf("%q, and drbdmeta has set %d bits", g, newly)
 				}
 				if want.code == 0 {
 					copyRing(t, a, b, md.Internal) // drbdmeta leaves a torn first block
@@ -273,7 +279,25 @@ func TestApplyALLikeDrbdmeta(t *testing.T) {
 	}
 }
 
-var marked = regexp.MustCompile("Marked additional .*")
+var marked = regexp.MustCompile("Marked additional (.*) as out")
+
+// dropBitsBeyondEnd clears those bits, which drbdmeta 9.22 sets, and returns the number of the others.
+func dropBitsBeyondEnd(t testing.TB, name string) (set uint64) {
+	on(t, name, md.Internal, func(f *mdfile.File) {
+		b, err := f.LoadBitmap()
+		if err != nil {
+			t.Fatal(err)
+		}
+		b.MarkAllDirty()
+		if err := f.StoreBitmap(b); err != nil {
+			t.Fatal(err)
+		}
+		for slot := range b.Slots() {
+			set += b.Weight(slot)
+		}
+	})
+	return set
+}
 
 func TestGILikeDrbdmeta(t *testing.T) {
 	eachShape(t, func(t *testing.T, version, index string, p md.Placement, peers int, rnd *rand.Rand) {
@@ -324,7 +348,7 @@ func TestStateLikeDrbdmeta(t *testing.T) {
 }
 
 // TestConvert: version 8 to 9 and back loses nothing if the peer is named, and
-// is what drbdmeta makes of it, except for the bitmap UUID that it loses.
+// is what drbdmeta 9.22 makes of it, except that this loses the bitmap UUID and fills only the first record.
 func TestConvert(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 1))
 	a := sparse(t, 64*mib)
@@ -332,6 +356,7 @@ func TestConvert(t *testing.T) {
 	fill(t, a, md.Internal, rnd)
 	on(t, a, md.Internal, func(f *mdfile.File) {
 		f.Super.PeerMaxBioSize = 0
+		f.Super.Flags &^= md.PrimaryInd // See TestConversionKeepsCrashedPrimary.
 		if err := f.Store(); err != nil {
 			t.Fatal(err)
 		}
@@ -350,6 +375,9 @@ func TestConvert(t *testing.T) {
 	must(t, drbdmeta(t, "--force", "12", "v09", b, "internal", "create-md", "1"))
 	on(t, a, md.Internal, func(f *mdfile.File) {
 		f.Super.Peers[0].BitmapUUID = 0
+		for n := 1; n < md.MaxNodes; n++ {
+			f.Super.Peers[n] = md.Peer{BitmapIndex: -1}
+		}
 		if err := f.Store(); err != nil {
 			t.Fatal(err)
 		}
@@ -376,6 +404,7 @@ func TestRingWithoutPowerOfTwo(t *testing.T) {
 		b := clone(t, a)
 		must(t, urbdmeta(t, "", "--force", "12", "v09", a, "internal", "apply-al"))
 		must(t, drbdmeta(t, "--force", "12", "v09", b, "internal", "apply-al"))
+		dropBitsBeyondEnd(t, b)
 		same(t, a, b)
 	}
 }

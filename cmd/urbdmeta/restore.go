@@ -1,22 +1,21 @@
 package main
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 
 	"github.com/urbd/urbd/internal/cli/refusal"
-	"github.com/urbd/urbd/internal/ondisk/signature"
 	"github.com/urbd/urbd/internal/textfile"
 	"github.com/urbd/urbd/replication/actlog"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/md/mdfile"
+	"github.com/urbd/urbd/replication/unit"
 )
 
-// parseDump reads the dump that the command line names, or standard input.
-func (c *call) parseDump() (*mdfile.Image, error) {
+// readDump reads the dump that the command line names, or standard input.
+func (c *call) readDump() (*mdfile.Image, error) {
 	in := c.stdin
 	if len(c.args) > 0 && c.args[0] != "-" {
 		f, err := os.Open(c.args[0])
@@ -32,18 +31,57 @@ func (c *call) parseDump() (*mdfile.Image, error) {
 		return nil, fail(exitBadInput, refusal.Because("%v", err).
 			Then("Correct that line, or give the text as dump-md has printed it."))
 	}
-	if err == nil && img.Super.Version != c.version {
-		return nil, fail(exitBadInput, refusal.Because("dump is '%v' you requested '%v'.", img.Super.Version, c.version).
-			Then("Write %v as the second argument.", img.Super.Version))
-	}
+	return img, err
+}
+
+// dumpToRestore is readDump for a dump that has to be of the version on the command line, with the changes that the
+// options ask for.
+func (c *call) dumpToRestore() (*mdfile.Image, error) {
+	img, err := c.readDump()
 	if err != nil {
 		return nil, err
 	}
-	return img, img.Admit()
+	sb := &img.Super
+	if sb.Version != c.version {
+		return nil, fail(exitBadInput, refusal.Because("dump is '%v' you requested '%v'.", sb.Version, c.version).
+			Then("Write %v as the second argument.", sb.Version))
+	}
+	if sb.Version == md.V08 && sb.BytesPerBit != unit.BlockSize {
+		return nil, fail(exitBadInput, refusal.Because("Invalid value for bm-byte-per-bit: 'v08' meta data supports only %d", unit.BlockSize).
+			Then("Restore what convert-dump prints for this dump."))
+	}
+	if err := c.applyMaxPeers(img); err != nil {
+		return nil, err
+	}
+	if c.opt.stripesGiven {
+		ring, err := c.ring()
+		if err != nil {
+			return nil, err
+		}
+		sb.Ring = *ring
+		fmt.Fprintln(c.stderr, "override activity log striping from commandline")
+	}
+	if err := sb.CheckFields(); err != nil {
+		return nil, refuseInvalidDump(err)
+	}
+	return img, nil
+}
+
+// detailOf returns the text of an error without the words with which an md.Error speaks of meta data on a disk.
+func detailOf(err error) string {
+	if bad, ok := errors.AsType[*md.Error](err); ok {
+		return bad.Detail
+	}
+	return err.Error()
+}
+
+func refuseInvalidDump(err error) error {
+	return fail(exitBadInput, refusal.Because("The dump describes no valid meta data: %s", detailOf(err)).
+		Then("Correct that, or give the text as dump-md has printed it."))
 }
 
 func (c *call) verifyDump() error {
-	if _, err := c.parseDump(); err != nil {
+	if _, err := c.dumpToRestore(); err != nil {
 		return err
 	}
 	fmt.Fprintln(c.stdout, "input file parsed ok")
@@ -51,18 +89,18 @@ func (c *call) verifyDump() error {
 }
 
 func (c *call) restoreMD() error {
-	img, err := c.parseDump()
+	img, err := c.dumpToRestore()
 	if err != nil {
 		return err
 	}
-	var ring *actlog.Ring
-	if c.opt.stripesGiven {
-		if ring, err = c.ring(); err != nil {
-			return err
-		}
-		fmt.Fprintln(c.stderr, "override activity log striping from commandline")
+	old, err := mdfile.OpenIgnoringUnknown(c.place())
+	if err != nil {
+		old = nil
+	} else if !c.confirmed("Valid meta-data in place, overwrite?") {
+		return c.cancelled()
 	}
-	l, err := c.checkRestore(img.Super, ring)
+	taker := fmt.Sprintf("A bitmap of %s at %d bytes per bit", counted(uint64(img.Super.MaxPeers), "slot"), img.Super.BytesPerBit)
+	l, err := c.checkRoom(old, img.Super, taker, "Restore refused.")
 	if err != nil {
 		return err
 	}
@@ -70,53 +108,22 @@ func (c *call) restoreMD() error {
 		return err
 	}
 	fmt.Fprintln(c.stderr, "reinitializing")
-	f, r, err := img.Restore(c.place(), ring)
+	f, r, err := img.Restore(c.place())
 	if err != nil {
 		return err
 	}
 	c.note(f)
-	if r.SizeWas != 0 {
-		fmt.Fprintf(c.stderr, "# la-size-sect was too big (%d), truncated (%d)!\n", r.SizeWas, r.EffectiveIs)
+	if r.Surplus > 0 {
+		fmt.Fprintf(c.stderr, "Cleared %d bitmap bits past the device end\n", r.Surplus)
 	}
 	if r.Truncated {
 		fmt.Fprintln(c.stderr, "Bitmap info too large, truncated!")
 	}
+	if _, err := mdfile.Open(c.place()); hasUnknownFlags(err) && !c.opt.dryRun {
+		fmt.Fprintf(c.stderr, "DRBD can attach the disk, and urbd cannot. %v\n", err)
+	}
 	fmt.Fprintln(c.stdout, "Successfully restored meta data")
 	return nil
-}
-
-// checkRestore asks or refuses if a restore of sb would overwrite meta data or data, and returns the final layout.
-// If ring is not nil, it replaces the activity log of sb.
-func (c *call) checkRestore(sb md.Superblock, ring *actlog.Ring) (md.Layout, error) {
-	old, err := mdfile.OpenIgnoringUnknown(c.place())
-	hasOld := err == nil
-	if hasOld && !c.confirmed("Valid meta-data in place, overwrite?") {
-		return md.Layout{}, c.cancelled()
-	}
-	if ring != nil {
-		sb.Ring = *ring
-	}
-	l, err := sb.Shape(c.placement, c.dev.size).Layout()
-	if err != nil {
-		return l, err
-	}
-	if hasOld {
-		if reaches, err := c.reachesIntoData(old, l); err != nil || !reaches {
-			return l, err
-		}
-	}
-	return l, c.checkData(l)
-}
-
-// reachesIntoData reports whether meta data at l would cover data that the old meta data leave alone. A file system
-// says where its data end. Other data end at the agreed size, or anywhere if no size was ever agreed.
-func (c *call) reachesIntoData(old *mdfile.File, l md.Layout) (bool, error) {
-	if c.placement != md.Internal && c.placement != md.FlexInternal || l.MaxData >= old.Layout.MaxData {
-		return false, nil
-	}
-	found, _, err := signature.Read(c.dev, c.dev.size)
-	end := cmp.Or(found.Bytes, old.Super.EffectiveSize.Bytes(), old.Layout.MaxData.Bytes())
-	return end > l.MaxData.Bytes(), err
 }
 
 // ring returns the activity log that the options ask for.

@@ -18,6 +18,12 @@ func (c *call) applyAL() error {
 	if err != nil {
 		return err
 	}
+	if f.Super.CrashedWithoutLog() { // The daemon marks these at its attach, but not every DRBD does.
+		fmt.Fprintln(c.stderr, "The node has crashed as Primary while its activity log was off, so all blocks are marked as out of sync.")
+		if err := f.MarkAll(); err != nil {
+			return err
+		}
+	}
 	applied, err := f.ApplyAL()
 	_, isCorrupt := errors.AsType[*actlog.CorruptError](err)
 	switch {
@@ -36,16 +42,6 @@ func (c *call) applyAL() error {
 		fmt.Fprintf(c.stderr, "Marked additional %s as out-of-sync based on AL.\n", outOfSync(applied.Bits))
 	}
 	return nil
-}
-
-// repairMD has nothing to say if the meta data are where they should be. It moves
-// none.
-func (c *call) repairMD() error {
-	f, err := mdfile.Open(c.place())
-	if err != nil {
-		return err
-	}
-	return c.checkVersion(f)
 }
 
 func (c *call) wipeMD() error {
@@ -152,11 +148,30 @@ func (c *call) forgetPeer() error {
 	if err != nil {
 		return err
 	}
-	return f.ForgetPeer(c.opt.nodeID)
+	sb, node := &f.Super, c.opt.nodeID
+	switch {
+	case sb.Version != md.V09:
+		return fail(exitBadInput, refusal.Because("Meta data of version 8 name no peers: there is nothing to forget.").
+			Then("To convert them to version 9, run: %s", c.commandFor("create-md")))
+	case node == int(sb.NodeID):
+		return fail(exitBadInput, refusal.Because("node-id %d is this node's own node-id, not a peer", node).
+			Then("Give the node-id of the node that has left."))
+	case sb.Peers[node].BitmapIndex < 0:
+	case sb.FreeSlot() >= 0:
+		fmt.Fprintf(c.stderr, "Copying day0 bitmap slot %d to the freed slot %d\n", sb.FreeSlot(), sb.Peers[node].BitmapIndex)
+	default:
+		fmt.Fprintf(c.stderr, "No day0 bitmap slot to copy: setting all bits of the freed slot %d\n", sb.Peers[node].BitmapIndex)
+	}
+	return f.ForgetPeer(node)
 }
 
 func (c *call) dumpMD() error {
-	f, err := c.load()
+	f, err := mdfile.OpenAsIs(c.place())
+	if err == nil {
+		err = c.checkVersion(f)
+	} else {
+		f, err = c.load() // The device may have grown.
+	}
 	if err != nil {
 		return err
 	}
@@ -166,15 +181,7 @@ func (c *call) dumpMD() error {
 		}
 		fmt.Fprintln(c.stderr, c.unclean())
 	}
-	now := c.now()
-	host, err := os.Hostname()
-	if err != nil {
-		host = "localhost"
-	}
-	header := []string{
-		fmt.Sprintf("%s [%d]", now.Format("2006-01-02 15:04:05 -0700"), now.Unix()),
-		host + "> " + strings.Join(c.argv, " "),
-	}
+	header := c.dumpHeader()
 	if f.Capacity != c.dev.size {
 		header = append(header, fmt.Sprintf("The device has grown to %d bytes: from where it ended when it had %d", c.dev.size, f.Capacity))
 	}
@@ -182,4 +189,17 @@ func (c *call) dumpMD() error {
 		header = append(header, fmt.Sprintf("Output might be stale, since minor %d is attached", c.minor))
 	}
 	return f.Dump(c.stdout, header...)
+}
+
+// dumpHeader returns the comments that say when and how a dump was made.
+func (c *call) dumpHeader() []string {
+	now := c.now()
+	host, err := os.Hostname()
+	if err != nil {
+		host = "localhost"
+	}
+	return []string{
+		fmt.Sprintf("%s [%d]", now.Format("2006-01-02 15:04:05 -0700"), now.Unix()),
+		host + "> " + strings.Join(c.argv, " "),
+	}
 }

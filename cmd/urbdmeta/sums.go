@@ -15,7 +15,7 @@ import (
 // This file decides whether create-md gives a disk checksums.
 
 func (c *call) canHaveSums() bool {
-	return (c.placement == md.Internal || c.placement == md.FlexInternal) && c.version == md.V09
+	return c.isInternal() && c.version == md.V09
 }
 
 // checkSumsPossible refuses --checksums where it cannot be obeyed.
@@ -70,7 +70,7 @@ func (c *call) createWithSumsIfDue(place mdfile.Place, sb md.Superblock, old *md
 	case c.opt.noChecksums, was.hasDeclined:
 		sb.Seal = md.SealDeclined
 		return mdfile.Create(place, sb)
-	case !was.wantedSums && (c.underDRBDName() || c.isForDRBDAdm):
+	case !was.wantedSums && c.actsAsDRBDMeta():
 		return mdfile.Create(place, sb)
 	}
 	found, hasData, err := signature.Read(c.dev, c.dev.size)

@@ -51,6 +51,9 @@ func (c *call) jsonSuperblock(block []byte, at uint64) error {
 	sb, err := md.Decode(block)
 	valid := "VALID_MD_FOUND"
 	if err == nil {
+		err = sb.CheckFields()
+	}
+	if err == nil {
 		_, err = sb.CheckPlace(c.placement, c.dev.size)
 	}
 	bad, isBad := errors.AsType[*md.Error](err)
@@ -70,6 +73,7 @@ func (c *call) jsonSuperblock(block []byte, at uint64) error {
 		return err
 	}
 	if bad != nil {
+		fmt.Fprintln(c.stderr, bad.Detail)
 		return failPrinted(exitNotFound, refusal.Because("%w", bad).Then("%s", c.adviseOnMetaData(bad.Problem)))
 	}
 	return nil
@@ -115,7 +119,8 @@ func (j jsonPrinter) super09(sb *md.Superblock, block []byte) {
 	j.number("bm_max_peers", int64(sb.MaxPeers))
 	j.number("node_id", int64(sb.NodeID))
 	j.uuid("members", sb.Members)
-	j.printf("  \"reserved_u64\": [ \"0x%016X\", \"0x%016X\", \"0x%016X\" ],\n", be.Uint64(block[0x18:]), be.Uint64(block[0x20:]), be.Uint64(block[0x28:]))
+	j.uuid("features", be.Uint64(block[0x18:]))
+	j.printf("  \"reserved_u64\": [ \"0x%016X\", \"0x%016X\" ],\n", be.Uint64(block[0x20:]), be.Uint64(block[0x28:]))
 	j.printf("  \"reserved_u32\": [ \"0x%08X\", \"0x%08X\" ],\n", be.Uint32(block[0x68:]), be.Uint32(block[0x6c:]))
 	j.history("history_uuids", sb.History[:])
 	j.padding(block, 0x570)

@@ -3,6 +3,8 @@ package main
 import (
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 
 	"github.com/urbd/urbd/internal/cli/manual"
 )
@@ -31,6 +33,9 @@ func (c *call) usage(w io.Writer) {
 		if cmd.args != "" {
 			name += " " + cmd.args
 		}
+		if cmd.name == "create-md" && c.underDRBDName() { // Scripts for DRBD look on this line for what create-md can do.
+			name += " [--" + strings.Join(optionsOfCreateMD(), "] [--") + "]"
+		}
 		fmt.Fprintf(w, "  %-34s %s\n", name, cmd.help)
 	}
 	fmt.Fprint(w, "\nOPTIONS:\n")
@@ -44,6 +49,16 @@ func (c *call) usage(w io.Writer) {
 		}
 		fmt.Fprintf(w, "  %-34s %s\n", name, o.help)
 	}
+}
+
+func optionsOfCreateMD() []string {
+	names := []string{"al-stripes", "al-stripe-size-kB", "peer-max-bio-size", "initialize-bitmap"}
+	for _, rule := range commandsOfOption {
+		if slices.Contains(rule.commands, "create-md") {
+			names = append(names, rule.options...)
+		}
+	}
+	return names
 }
 
 // manual describes urbdmeta by its own tables.

@@ -148,7 +148,7 @@ func (r *resource) forgetSums(v *volume, b *bind.Backing) control.Result {
 	if b.Sums == nil {
 		return succeedWith("The disk keeps no checksums.")
 	}
-	res := r.stopSums(v, b, md.SealWanted)
+	res := r.stopSums(v, b)
 	if res.Succeeded() {
 		res = r.resumeSums(v, b)
 	}
@@ -158,7 +158,6 @@ func (r *resource) forgetSums(v *volume, b *bind.Backing) control.Result {
 	return succeedWith("The disk has forgotten all its checksums. A block gets a new one when it is written, or when a scrub finds its copies equal.")
 }
 
-// removeSums erases the label too, because checksums come back for a label alone after another program has had the disk.
 func (r *resource) removeSums(v *volume, b *bind.Backing) control.Result {
 	if !b.MD.Super.Seal.WantsSums() {
 		if b.TakesOffer() {
@@ -168,11 +167,8 @@ func (r *resource) removeSums(v *volume, b *bind.Backing) control.Result {
 		}
 		return succeedWith("The disk keeps no checksums.")
 	}
-	if res := r.stopSums(v, b, md.SealWanted); !res.Succeeded() {
+	if res := r.stopSums(v, b); !res.Succeeded() {
 		return res
-	}
-	if err := b.MD.EraseLabel(r.needsOf(v).Used); err != nil {
-		return control.Fail(genl.ErrIOMDDisk, "erase the label of the checksums: %v", err)
 	}
 	if res := r.storeSeal(v, b, md.SealDeclined, b.MD.Layout.MaxData); !res.Succeeded() {
 		return res

@@ -10,16 +10,22 @@ import (
 // Errors are of type *Error. An unclean activity log is not an error here; see Superblock.Unclean. Mirrors
 // check_offsets_and_sizes and the other checks of drbd_md_read.
 func (sb *Superblock) Check(p Placement, capacity uint64, node int) (Layout, error) {
-	if err := sb.valid(); err != nil {
+	if err := sb.CheckFields(); err != nil {
 		return Layout{}, err
-	}
-	if sb.Version == V08 && sb.BytesPerBit != unit.BlockSize {
-		return Layout{}, refuse(Invalid, "bm-byte-per-bit %d, v08 meta data have %d", sb.BytesPerBit, unit.BlockSize)
 	}
 	if err := sb.checkNode(node); err != nil {
 		return Layout{}, err
 	}
 	return sb.CheckPlace(p, capacity)
+}
+
+// CheckFields checks what depends neither on the device nor on the node. It refuses more than Decode: urbd 0.6 could be
+// forced to convert large bits to version 8, and such meta data have to be read to be converted back.
+func (sb *Superblock) CheckFields() error {
+	if sb.Version == V08 && sb.BytesPerBit != unit.BlockSize {
+		return refuse(Invalid, "v08 unexpected bm_bytes_per_bit: %d (expected %d)", sb.BytesPerBit, unit.BlockSize)
+	}
+	return sb.valid()
 }
 
 // CheckPlace checks only that the meta data belong to a device of capacity bytes with placement p. A tool can make

@@ -1,6 +1,10 @@
 package md
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/urbd/urbd/replication/unit"
+)
 
 // LossError lists what a conversion would lose.
 type LossError struct{ Lost []string }
@@ -15,15 +19,22 @@ func (e *LossError) Error() string {
 // peer is the node id of the only peer. The peer's record moves to that index, gets bitmap slot 0, and keeps its
 // bitmap UUID and flags. Used meta data then say that this peer has a disk, which version 8 takes for granted.
 //
-// If the id is unknown, peer is -1. The record is then put at index 0 without a slot, and no
-// longer says which node it describes. In that case ToV09 returns a *LossError if the record has a bitmap UUID,
-// unless force is set.
-func (sb *Superblock) ToV09(peer int, force bool) (Superblock, error) {
+// If the id is unknown, peer is -1. Every node then gets a copy of the record, and the slot goes to the first peer that
+// is configured.
+func (sb *Superblock) ToV09(peer int) Superblock {
 	to := *sb
 	to.Version, to.PeerMaxBioSize = V09, 0
+	if sb.Flags&PrimaryInd != 0 { // DRBD 8.4 knows a crashed Primary by this flag, and DRBD 9 only by the other.
+		to.Flags |= CrashedPrimary
+	}
 	rec := *sb.only()
+	rec.BitmapIndex = -1
+	others := rec
+	if peer >= 0 {
+		others = Peer{BitmapIndex: -1}
+	}
 	for n := range to.Peers {
-		to.Peers[n] = Peer{BitmapIndex: -1}
+		to.Peers[n] = others
 	}
 	if peer >= 0 {
 		rec.BitmapIndex = 0
@@ -31,29 +42,21 @@ func (sb *Superblock) ToV09(peer int, force bool) (Superblock, error) {
 			rec.Flags |= PeerDeviceSeen
 		}
 		to.Peers[peer] = rec
-		return to, nil
 	}
-	if rec.BitmapUUID != 0 && !force {
-		return to, &LossError{[]string{"to which node the bitmap UUID belongs"}}
-	}
-	rec.BitmapIndex = -1
-	to.Peers[0] = rec
-	return to, nil
+	return to
 }
 
-// ToV08 returns the version 8 form of version 9 meta data with one bitmap slot. It returns a *LossError if version 8
-// cannot store some of the content, unless force is set. It refuses more than one slot even with force, because the
-// bitmap would have to be rewritten.
-func (sb *Superblock) ToV08(force bool) (Superblock, error) {
+// ToV08 returns the version 8 form of version 9 meta data, in which the given bitmap slot is the only one and has 4 KiB
+// for each bit. If sb has another geometry, the caller has to write the bitmap anew. ToV08 returns a *LossError if
+// version 8 cannot store some of the other content, unless force is set.
+func (sb *Superblock) ToV08(slot int, force bool) (Superblock, error) {
 	to := *sb
-	if sb.MaxPeers != 1 {
-		return to, &LossError{[]string{"the bitmaps of all peers but one"}}
-	}
 	if lost := sb.beyond08(); len(lost) > 0 && !force {
 		return to, &LossError{lost}
 	}
-	rec := *sb.only()
-	to.Version, to.NodeID, to.Members, to.Seal = V08, -1, 0, NoSeal
+	rec := sb.recordOfSlot(slot)
+	to.Version, to.NodeID, to.Members, to.Seal, to.RoomLimit = V08, -1, 0, NoSeal, 0
+	to.MaxPeers, to.BytesPerBit = 1, unit.BlockSize
 	to.Flags &^= PrimaryLostQuorum | HaveQuorum
 	for n := range to.Peers {
 		to.Peers[n] = Peer{BitmapIndex: -1}
@@ -61,6 +64,24 @@ func (sb *Superblock) ToV08(force bool) (Superblock, error) {
 	to.Peers[0] = Peer{BitmapUUID: rec.BitmapUUID, Flags: peerFlagsOf84(rec.Flags.flags84())}
 	clear(to.History[historyUUIDs84:])
 	return to, nil
+}
+
+// recordOfSlot returns the record that says since when a slot has marked the writes. For a slot without an owner, that is
+// the record of day 0, or one that ToV09 has left for a peer whose id it did not know.
+func (sb *Superblock) recordOfSlot(slot int) Peer {
+	if owner := sb.OwnerOf(slot); owner >= 0 {
+		return sb.Peers[owner]
+	}
+	if sb.MaxPeers > 1 {
+		return sb.DayZero(int(sb.NodeID))
+	}
+	rec := sb.Peers[0]
+	for n, p := range sb.Peers {
+		if rec.BitmapUUID == 0 && p.BitmapUUID != 0 && n != int(sb.NodeID) {
+			rec = p
+		}
+	}
+	return rec
 }
 
 // beyond08 lists the content of sb that version 8 cannot store. It leaves out node ids, dagtags and the knowledge of
@@ -71,16 +92,6 @@ func (sb *Superblock) beyond08() (lost []string) {
 			lost = append(lost, "history UUIDs beyond the second")
 			break
 		}
-	}
-	only := sb.only()
-	for n := range sb.Peers {
-		if p := &sb.Peers[n]; p != only && p.BitmapIndex != -1 {
-			lost = append(lost, "the record of a second peer")
-			break
-		}
-	}
-	if sb.BytesPerBit != 4096 {
-		lost = append(lost, "the bitmap's block size")
 	}
 	if sb.Flags&PrimaryLostQuorum != 0 {
 		lost = append(lost, "that quorum was lost")

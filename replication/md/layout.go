@@ -2,6 +2,7 @@ package md
 
 import (
 	"math"
+	"sort"
 
 	"github.com/urbd/urbd/replication/actlog"
 	"github.com/urbd/urbd/replication/unit"
@@ -171,6 +172,22 @@ func (s Shape) external(at uint64) (Layout, error) {
 	l.ALOffset = blockSectors
 	l.BMOffset = int32((BlockSize + al) / unit.SectorSize)
 	return l, nil
+}
+
+// GrowthFor returns by how many bytes the device has to grow until meta data of this shape leave size sectors for data. It
+// returns false if no device is large enough.
+func (s Shape) GrowthFor(size unit.Sector) (uint64, bool) {
+	grown := func(blocks int) (Layout, error) {
+		larger := s
+		larger.Capacity += uint64(blocks) * BlockSize
+		return larger.Layout()
+	}
+	blocks := sort.Search(min(maxCapacity/BlockSize, math.MaxInt), func(blocks int) bool {
+		l, err := grown(blocks)
+		return err != nil || l.MaxData >= size // A device that is too large has no layout.
+	})
+	l, err := grown(blocks)
+	return uint64(blocks) * BlockSize, err == nil && l.MaxData >= size
 }
 
 // DefaultShape is the shape with one activity log stripe of 32 KiB and 4 KiB for

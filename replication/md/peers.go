@@ -1,8 +1,10 @@
 package md
 
 import (
+	"cmp"
 	"fmt"
 	"math/bits"
+	"slices"
 
 	"github.com/urbd/urbd/replication/bitmap"
 	"github.com/urbd/urbd/replication/unit"
@@ -54,6 +56,54 @@ func (sb *Superblock) taken() (set uint32) {
 // SlotTaken reports whether a peer owns the bitmap slot. A slot without an owner marks every write since the start
 // of the volume (day 0), for a peer that joins later.
 func (sb *Superblock) SlotTaken(slot int) bool { return sb.taken()>>slot&1 != 0 }
+
+// OwnerOf returns the node that owns a bitmap slot, or -1.
+func (sb *Superblock) OwnerOf(slot int) int {
+	return slices.IndexFunc(sb.Peers[:], func(p Peer) bool { return int(p.BitmapIndex) == slot })
+}
+
+// FreeSlot returns the first bitmap slot without an owner, or -1.
+func (sb *Superblock) FreeSlot() int {
+	if slot := bits.TrailingZeros32(^sb.taken()); slot < int(sb.MaxPeers) {
+		return slot
+	}
+	return -1
+}
+
+// IsUnused reports whether the record has never been given to a node. Such a record keeps the UUID of day 0.
+func (p Peer) IsUnused() bool { return p.BitmapIndex == -1 && p.Flags == 0 }
+
+// DayZero returns the unused record that names the generation since which the free slots mark all writes. Tools may
+// have left unused records that disagree. As in DRBD, the UUID that most of them have counts, and of equally frequent
+// ones that with the lower dagtag. 0 names no generation, and is returned only if no record has another UUID. The record
+// of the node self does not count.
+func (sb *Superblock) DayZero(self int) Peer {
+	votes := map[uint64]int{}
+	var voters []Peer
+	for n, p := range sb.Peers {
+		if n != self && p.IsUnused() && p.Generation() != 0 {
+			votes[p.Generation()]++
+			voters = append(voters, p)
+		}
+	}
+	if len(voters) == 0 {
+		return Peer{BitmapIndex: -1}
+	}
+	return slices.MinFunc(voters, func(a, b Peer) int {
+		return cmp.Or(cmp.Compare(votes[b.Generation()], votes[a.Generation()]), cmp.Compare(a.BitmapDagtag, b.BitmapDagtag))
+	})
+}
+
+// Generation returns the bitmap UUID without its lowest bit, which tells only the role of the node.
+func (p Peer) Generation() uint64 { return p.BitmapUUID &^ 1 }
+
+// ClearOwnRecord removes a bitmap UUID from the record of the node itself, where "set-gi" may have put one. A node tracks
+// no writes toward itself, and a DRBD that is told of such a UUID does not end its resync with this node.
+func (sb *Superblock) ClearOwnRecord(self int) {
+	if sb.Version == V09 {
+		sb.Peers[self].BitmapUUID, sb.Peers[self].BitmapDagtag = 0, 0
+	}
+}
 
 // Apply marks the extents of a replayed activity log out of sync in all slots of b, including slots without an
 // owner. It ignores bits beyond the end of b, and returns the number of newly set bits.

@@ -30,8 +30,42 @@ const (
 
 	provenanceFeatures = featureDivergenceBitmap | featureBitmapAuthoritative | featureCBT | featureHistoryOrdered
 
-	provenancePeerFlags PeerFlags = 1<<5 | 1<<6
+	PeerDivergenceBitmap    PeerFlags = 1 << 5
+	PeerBitmapAuthoritative PeerFlags = 1 << 6
+
+	provenancePeerFlags = PeerDivergenceBitmap | PeerBitmapAuthoritative
 )
+
+// Provenance holds these flags for the commands that pass them on without changing what they describe: a dump, a
+// restore and a repair. The order of the history is not passed on.
+type Provenance struct {
+	Features uint64
+	Peers    [MaxNodes]PeerFlags
+}
+
+// ProvenanceOf returns the flags of a superblock of BlockSize bytes.
+func ProvenanceOf(block []byte) (p Provenance) {
+	if be.Uint32(block[offMagic:]) != magic09 {
+		return p
+	}
+	p.Features = be.Uint64(block[offFeatures:]) &^ featureHistoryOrdered
+	for n := range p.Peers {
+		p.Peers[n] = PeerFlags(be.Uint32(block[off9Peers+n*peerBytes+offPeerFlags:])) & provenancePeerFlags
+	}
+	return p
+}
+
+// AddTo sets the flags in a superblock that Encode has written.
+func (p *Provenance) AddTo(block []byte) {
+	if be.Uint32(block[offMagic:]) != magic09 {
+		return
+	}
+	be.PutUint64(block[offFeatures:], p.Features)
+	for n, flags := range p.Peers {
+		field := block[off9Peers+n*peerBytes+offPeerFlags:]
+		be.PutUint32(field, be.Uint32(field)|uint32(flags))
+	}
+}
 
 // HasProvenance reports whether a superblock of BlockSize bytes has any of these flags and fields, so that DRBD 9.2.20,
 // 9.3.4 or a later one has written it. Decode leaves them out, and Encode does not write them.

@@ -131,6 +131,12 @@ func (sb *Superblock) Shape(p Placement, capacity uint64) Shape {
 // at attach, or applied by a tool.
 func (sb *Superblock) Unclean() bool { return sb.Flags&ALClean == 0 }
 
+// CrashedWithoutLog reports whether a Primary may have had writes in flight that neither the activity log nor the bitmap names.
+func (sb *Superblock) CrashedWithoutLog() bool {
+	const unlogged = PrimaryInd | ALDisabled
+	return sb.Unclean() && sb.Flags&unlogged == unlogged && (sb.Version == V08 || sb.Flags&CrashedPrimary != 0)
+}
+
 // Bits returns the number of bits of each bitmap slot on disk.
 func (sb *Superblock) Bits() unit.Bit {
 	spb := unit.Sector(sb.BytesPerBit / unit.SectorSize)

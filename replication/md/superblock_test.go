@@ -127,33 +127,33 @@ func TestAssign(t *testing.T) {
 
 func TestConversion(t *testing.T) {
 	sb, _, _ := decodeImage(t, "v08-flexext-8m-setgi")
-	var loss *LossError
-	if _, err := sb.ToV09(-1, false); !errors.As(err, &loss) {
-		t.Errorf("without the peer's id: %v", err)
+	to := sb.ToV09(2)
+	if to.Peers[2].BitmapUUID != 0x99AABBCCDDEEFF00 || to.Peers[2].BitmapIndex != 0 || to.Peers[0].BitmapUUID != 0 {
+		t.Fatalf("%+v", to.Peers)
 	}
-	to, err := sb.ToV09(2, false)
-	if err != nil || to.Peers[2].BitmapUUID != 0x99AABBCCDDEEFF00 || to.Peers[2].BitmapIndex != 0 {
-		t.Fatalf("%+v, %v", to.Peers[2], err)
+	anonymous := sb.ToV09(-1)
+	withoutOwn := anonymous
+	withoutOwn.ClearOwnRecord(0)
+	for _, v09 := range []Superblock{to, anonymous, withoutOwn} {
+		back, err := v09.ToV08(0, false)
+		back.PeerMaxBioSize = sb.PeerMaxBioSize
+		if err != nil || back != sb {
+			t.Errorf("back: %v\n%+v\n%+v", err, back, sb)
+		}
 	}
-	back, err := to.ToV08(false)
-	back.PeerMaxBioSize = sb.PeerMaxBioSize
-	if err != nil || back != sb {
-		t.Errorf("back: %v\n%+v\n%+v", err, back, sb)
-	}
-	// Forced and without id it is what drbdmeta makes, plus the bitmap UUID.
-	forced, err := sb.ToV09(-1, true)
-	forced.Peers[0].BitmapUUID = 0
+	// Without an id it is what drbdmeta 9.22 makes, but every node has the record, and that has the bitmap UUID.
 	want, _, _ := decodeImage(t, "v09-flexext-8m-converted")
-	if err != nil || forced != want {
-		t.Errorf("forced: %v\n%+v\n%+v", err, forced, want)
+	want.Peers[0].BitmapUUID = 0x99AABBCCDDEEFF00
+	for n := range want.Peers {
+		want.Peers[n] = want.Peers[0]
+	}
+	if anonymous != want {
+		t.Errorf("without an id:\n%+v\n%+v", anonymous, want)
 	}
 	to.History[2] = 5
-	if _, err := to.ToV08(false); !errors.As(err, &loss) {
+	var loss *LossError
+	if _, err := to.ToV08(0, false); !errors.As(err, &loss) {
 		t.Errorf("a third history UUID: %v", err)
-	}
-	two := fresh(t, V09, 2)
-	if _, err := two.ToV08(true); !errors.As(err, &loss) {
-		t.Errorf("two slots: %v", err)
 	}
 }
 

@@ -100,28 +100,25 @@ func checkBlockFlags(block []byte) error {
 	return found.err()
 }
 
-// AdmitDumped does for a superblock that comes from a dump what Decode and CheckSettled do for one on a disk: it returns
-// an *Error with the problem UnknownFeature, or removes the flags of HasProvenance. features and bookmark are the fields
-// of the dump for which sb has no place, and marked is that of CheckSettled.
-func (sb *Superblock) AdmitDumped(features uint64, bookmark BookmarkFlags, marked func(slot int) uint64) error {
+// AdmitDumped does for a superblock that comes from a dump what Decode does for one on a disk: it returns an *Error with
+// the problem UnknownFeature, or takes the Provenance out of sb. features and bookmark are the fields of the dump for which
+// sb has no place.
+func (sb *Superblock) AdmitDumped(features uint64, bookmark BookmarkFlags) (Provenance, error) {
 	if bookmark&bookmarkInUse != 0 {
-		return refuseBookmark()
+		return Provenance{}, refuseBookmark()
 	}
 	var found unknownFlags
 	found.check("features", features, provenanceFeatures)
 	found.check("flags", uint64(sb.Flags), uint64(knownFlags))
 	found.check("cbt_bookmark.flags", uint64(bookmark), uint64(bookmarkNotes))
-	hasProvenance := features != 0
+	notes := Provenance{Features: features &^ featureHistoryOrdered}
 	for n := range sb.Peers {
 		flags := &sb.Peers[n].Flags
-		hasProvenance = hasProvenance || *flags&provenancePeerFlags != 0
+		notes.Peers[n] = *flags & provenancePeerFlags
 		*flags &^= provenancePeerFlags
 		found.check(peerFlagsName(n), uint64(*flags), uint64(knownPeerFlags))
 	}
-	if err := found.err(); err != nil || !hasProvenance {
-		return err
-	}
-	return sb.CheckSettled(marked)
+	return notes, found.err()
 }
 
 // ClearUnknown removes from a superblock of BlockSize bytes all flags for which Decode

@@ -81,8 +81,8 @@ func TestV08KnowsTheOtherDiskAfterItsConversion(t *testing.T) {
 	playRemovalOfTheCurrentDisk(t, func(s *stage) {
 		f, err := mdfile.Open(s.vol(nA).place)
 		s.expect(err == nil, "opening the meta data: %v", err)
-		f.Super, err = f.Super.ToV09(nB, false)
-		s.expect(err == nil && f.StoreConverted() == nil, "the conversion has failed")
+		f.Super = f.Super.ToV09(nB)
+		s.expect(f.StoreConverted() == nil, "the conversion has failed")
 	})
 }
 

@@ -101,6 +101,7 @@ func OpenBacking(p Place, conf replication.DiskConf) (b *Backing, err error) {
 		}
 	}
 	b.MD.Super.DropUnmaintained()
+	b.MD.Super.ClearOwnRecord(p.Node)
 	if !p.ReadOnly {
 		if err = b.MD.DropProvenance(); err != nil {
 			return b, fmt.Errorf("take over the meta data on %s from DRBD: %w", b.Meta.Path(), err)

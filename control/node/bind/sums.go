@@ -42,6 +42,11 @@ func (b *Backing) planSums(conf *replication.DiskConf) (err error) {
 	if b.Sums, err = b.MD.PlanSums(rand.Uint64(), asked...); err != nil {
 		return fmt.Errorf("store the seal of the checksums on %s: %w", b.Meta.Path(), err)
 	}
+	if b.Sums == nil && b.MD.Super.Seal == md.SealWanted {
+		if err := b.MD.EraseSums(b.MD.Super.EffectiveSize); err != nil {
+			return fmt.Errorf("give up the checksums on %s: %w", b.Meta.Path(), err)
+		}
+	}
 	b.HasLostLabel = hadSums && b.Sums != nil && b.Sums.IsNew
 	return nil
 }

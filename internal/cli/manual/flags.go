@@ -28,6 +28,9 @@ var flagSentences = map[string]string{
 	"--uptodate":             "Mark the data on the disk as UpToDate, so that the node can become Primary.",
 	"--peers-outdated":       "Record that the data of all peers are Outdated.",
 	"--rotate-uuids":         "Begin a further data generation at once, so that this disk is newer than those with the initial one.",
+	"--initialize-bitmap":    "With set-all, mark all blocks as out of sync. With zeroout or pwrite, mark none, even in a conversion.",
+	"create-md --peers":      "The node id of the peer whose bitmap slot a conversion to v08 keeps.",
+	"--bitmap-slots":         "The number of the bitmap slot that a conversion to v08 keeps.",
 	"--output-format":        "How the superblock is printed. The default is json.",
 
 	"primary --force":       "Declare the data of this node good although they are not known to be. Peers are overwritten with them.",

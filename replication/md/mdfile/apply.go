@@ -1,6 +1,7 @@
 package mdfile
 
 import (
+	"bytes"
 	"fmt"
 	"math/bits"
 
@@ -51,7 +52,7 @@ type Applied struct {
 // all peers, and makes the meta data clean.
 //
 // If the superblock declares the bitmap void, ApplyAL marks every block in every slot. Apart from that it does nothing
-// if the meta data are already clean. An unreadable activity log is an error only if writes may have been in flight.
+// if the log is already applied. An unreadable activity log is an error only if writes may have been in flight.
 // ApplyAL first makes the bitmap stable, then the initialised ring, and last the clean superblock. It can therefore
 // be interrupted and repeated. Mirrors meta_apply_al.
 func (f *File) ApplyAL() (a Applied, err error) {
@@ -60,7 +61,7 @@ func (f *File) ApplyAL() (a Applied, err error) {
 			return a, fmt.Errorf("marking all blocks after an interrupted change of the meta data: %w", err)
 		}
 	}
-	if !f.Super.Unclean() {
+	if !f.Super.Unclean() && !f.hasUnappliedLog() {
 		return a, nil
 	}
 	var r actlog.Replayed
@@ -79,6 +80,16 @@ func (f *File) ApplyAL() (a Applied, err error) {
 	return a, f.Store()
 }
 
+// hasUnappliedLog reports whether the log of a crashed Primary names extents. ApplyAL empties the log, so that counts
+// for more than the flag ALClean, which an older drbdmeta restores over any log.
+func (f *File) hasUnappliedLog() bool {
+	if f.Super.Flags&(md.PrimaryInd|md.ALDisabled) != md.PrimaryInd {
+		return false
+	}
+	r, err := f.ReplayAL()
+	return err == nil && len(r.Extents) > 0
+}
+
 func (f *File) replayIntoBitmap() (r actlog.Replayed, a Applied, err error) {
 	r, err = f.ReplayAL()
 	if err != nil && f.Super.Flags&md.ALDisabled != 0 {
@@ -91,10 +102,7 @@ func (f *File) replayIntoBitmap() (r actlog.Replayed, a Applied, err error) {
 	if a.Bits, err = f.markExtents(r.Extents); err != nil {
 		return r, a, err
 	}
-	if err := f.Device.Sync(); err != nil {
-		return r, a, fmt.Errorf("syncing the bitmap: %w", err)
-	}
-	return r, a, nil
+	return r, a, f.syncBitmap()
 }
 
 // clearAL initialises a ring whose extents are already marked in the bitmap. The new ring keeps the tally t.
@@ -152,32 +160,71 @@ func (f *File) syncAL() error {
 }
 
 // bitmapBytes returns the size of the bitmap of the agreed size.
-func (f *File) bitmapBytes() uint64 {
-	return md.BitmapBytes(f.Super.EffectiveSize, f.Super.BytesPerBit, f.Super.MaxPeers)
+func (f *File) bitmapBytes() uint64 { return bitmapBytesOf(&f.Super) }
+
+func bitmapBytesOf(sb *md.Superblock) uint64 {
+	return md.BitmapBytes(sb.EffectiveSize, sb.BytesPerBit, sb.MaxPeers)
 }
 
-// markExtents sets all bits of the given extents in all slots. The extents are in ascending order. The slots are
-// interleaved, so each extent is one range of bytes. Like drbdmeta, markExtents also sets bits beyond the end of the
-// device, up to the end of the bitmap's last page. Those bits are dropped when the bitmap is loaded.
+// markExtents sets the bits of the given extents in all slots, as far as they lie within the agreed size. The extents are
+// in ascending order. The slots are interleaved, so each extent is one range of bytes.
 func (f *File) markExtents(extents []unit.Extent) (newly uint64, err error) {
 	perExtent := unit.ExtentSize / uint64(f.Super.BytesPerBit)
-	row := 4 * uint64(f.Super.MaxPeers) // The bytes in a row, which has one 32-bit word of each slot.
 	p := pager{f: f, at: -1}
 	for _, e := range extents {
 		first := uint64(e) * perExtent
-		word := (uint64(1)<<min(perExtent, 32) - 1) << (first % 32) // With large blocks, an extent is part of a word.
-		at, end := first/32*row, min((first+perExtent+31)/32*row, f.bitmapBytes())
-		for ; at < end; at++ {
-			b, err := p.byteAt(at)
-			if err != nil {
-				return newly, err
-			}
-			mask := byte(word >> (at % 4 * 8))
+		err := p.eachByte(first, min(first+perExtent, uint64(f.Super.Bits())), func(b *byte, mask byte) {
 			newly += uint64(bits.OnesCount8(mask&^*b)) * uint64(f.Super.BytesPerBit/unit.BlockSize)
 			*b |= mask
+		})
+		if err != nil {
+			return newly, err
 		}
 	}
 	return newly, p.flush()
+}
+
+// ClearSurplusBits clears the bits beyond the agreed size in the last 64-bit word of each slot, and returns their number.
+// urbd and DRBD 8.4 ignore such bits, but some releases of DRBD 9 count them as out of sync for good. It writes nothing if
+// there are none, and leaves the flush to the caller.
+func (f *File) ClearSurplusBits() (cleared int, err error) {
+	if f.Super.Version != md.V09 {
+		return 0, nil
+	}
+	p, size := pager{f: f, at: -1}, uint64(f.Super.Bits())
+	err = p.eachByte(size, wordsFor(size)*64, func(b *byte, mask byte) {
+		cleared += bits.OnesCount8(mask & *b)
+		*b &^= mask
+	})
+	if err != nil || cleared == 0 {
+		return 0, err
+	}
+	return cleared, p.flush()
+}
+
+// MarkAll sets all bits in all slots, and makes them stable.
+func (f *File) MarkAll() error {
+	size := f.bitmapBytes()
+	if size == 0 { // Without an agreed size, any part of the bitmap area may matter.
+		size = f.FreshBitmap()
+	}
+	ones := bytes.Repeat([]byte{0xff}, int(min(size, chunk)))
+	for at := uint64(0); at < size; at += chunk {
+		if err := f.put(ones[:min(chunk, size-at)], f.Layout.Bitmap+at); err != nil {
+			return err
+		}
+	}
+	if _, err := f.ClearSurplusBits(); err != nil {
+		return err
+	}
+	return f.syncBitmap()
+}
+
+func (f *File) syncBitmap() error {
+	if err := f.Device.Sync(); err != nil {
+		return fmt.Errorf("syncing the bitmap: %w", err)
+	}
+	return nil
 }
 
 // pager keeps one page of the bitmap area in memory, and writes it back before it loads another page.
@@ -185,6 +232,24 @@ type pager struct {
 	f    *File
 	at   int64 // The number of the loaded page, or -1 if there is none.
 	page [md.BlockSize]byte
+}
+
+// eachByte calls do for the bytes that have the bits [first, end) of each slot, in ascending order. mask selects those bits.
+func (p *pager) eachByte(first, end uint64, do func(b *byte, mask byte)) error {
+	rowBytes := wordBytes * uint64(p.f.Super.MaxPeers) // A row has one 32-bit word of each slot.
+	for first < end {
+		row, n := first/32, min(end-first, 32-first%32)
+		word := (uint64(1)<<n - 1) << (first % 32)
+		for at := row * rowBytes; at < (row+1)*rowBytes; at++ {
+			b, err := p.byteAt(at)
+			if err != nil {
+				return err
+			}
+			do(b, byte(word>>(at%wordBytes*8)))
+		}
+		first += n
+	}
+	return nil
 }
 
 // byteAt returns a pointer through which the caller can change byte i of the bitmap area.

@@ -54,10 +54,7 @@ func (f *File) coarsenTo(to *File) error {
 	if err := to.put(folded, to.Layout.Bitmap); err != nil {
 		return err
 	}
-	if err := to.Device.Sync(); err != nil {
-		return fmt.Errorf("syncing the bitmap: %w", err)
-	}
-	return nil
+	return to.syncBitmap()
 }
 
 // fold sets a bit of to for each run of factor bits of from in which one is set.

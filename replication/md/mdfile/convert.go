@@ -7,6 +7,49 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
+// Rewrite replaces the meta data by sb, which has the other version and may have another geometry. The activity log of f
+// must be applied. The new bitmap has all bits set if isMarked is true, and none otherwise.
+//
+// Whenever the power fails, the device has the new meta data, or the old ones with their UUIDs and a void bitmap.
+func (f *File) Rewrite(sb md.Superblock, isMarked bool) (*File, error) {
+	to, err := newFittingFile(f.Place, sb)
+	if err != nil {
+		return nil, err
+	}
+	tally, void := f.Tally(), *f
+	void.Super.VoidBitmap()
+	void.Super.Seal = md.NoSeal
+	if err := void.Store(); err != nil {
+		return nil, err
+	}
+	if err := f.EraseSums(f.Super.EffectiveSize); err != nil {
+		return nil, err
+	}
+	if err := to.initialiseAL(tally); err != nil {
+		return nil, err
+	}
+	if err := to.zero(to.Layout.Bitmap, to.FreshBitmap()); err != nil {
+		return nil, fmt.Errorf("initializing bitmap: %w", err)
+	}
+	if isMarked {
+		if err := to.MarkAll(); err != nil {
+			return nil, err
+		}
+	}
+	if err := to.syncBitmap(); err != nil {
+		return nil, err
+	}
+	if err := to.StoreConverted(); err != nil {
+		return nil, err
+	}
+	if f.internal() && f.Layout.Bitmap < to.Layout.Bitmap { // The volume may grow over what the old meta data leave.
+		if err := f.zero(f.Layout.Bitmap, to.Layout.Bitmap-f.Layout.Bitmap); err != nil {
+			return nil, fmt.Errorf("clearing the old meta data: %w", err)
+		}
+	}
+	return to, to.syncBitmap()
+}
+
 // StoreConverted is Store for a superblock that replaces a superblock of the other version. A write that is torn
 // between sectors leaves either the old or the new superblock.
 //

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"fmt"
 	"io"
-	"math/bits"
 	"strings"
 
 	"github.com/urbd/urbd/replication/md"
@@ -20,50 +19,70 @@ const uncleanToken = "This_is_an_unclean_meta_data_dump._Don't_trust_the_bitmap.
 // Dump does not refuse unclean meta data; that decision is left to the caller. It marks their dump with a token that
 // no parser accepts. Mirrors meta_dump_md.
 func (f *File) Dump(w io.Writer, header ...string) error {
-	d := dumper{Writer: bufio.NewWriterSize(w, 1<<16), f: f}
-	d.printf("# DRBD meta data dump\n")
-	for _, h := range header {
-		d.printf("# %s\n", h)
-	}
-	d.printf("#\n\nversion \"%v\";\n\n", f.Super.Version)
-	if f.Super.Unclean() {
-		d.printf("%s\n# You should \"apply-al\" first, if you plan to restore this.\n\n", uncleanToken)
-	}
-	if f.Super.Version == md.V08 {
-		d.super08()
-	} else {
-		d.super09()
-	}
-	if err := d.bitmaps(); err != nil {
+	img, err := f.Image()
+	if err != nil {
 		return err
 	}
-	return d.Flush()
+	return (&dumper{img: img, layout: &f.Layout}).dump(w, header)
+}
+
+// Dump is File.Dump without the comments that only a device can answer.
+func (img *Image) Dump(w io.Writer, header ...string) error {
+	return (&dumper{img: img}).dump(w, header)
 }
 
 // dumper prints to a buffer, which keeps the first error until Flush.
 type dumper struct {
 	*bufio.Writer
-	f       *File
-	bitsSet uint64 // The number of set bits in the slot that was printed last.
+	img    *Image
+	layout *md.Layout // It is nil if the image is on no device.
+}
+
+func (d *dumper) dump(w io.Writer, header []string) error {
+	d.Writer = bufio.NewWriterSize(w, 1<<16)
+	sb := &d.img.Super
+	d.printf("# DRBD meta data dump\n")
+	for _, h := range header {
+		d.printf("# %s\n", h)
+	}
+	d.printf("#\n\nversion \"%v\";\n\n", sb.Version)
+	if sb.Unclean() && d.layout != nil {
+		d.printf("%s\n# You should \"apply-al\" first, if you plan to restore this.\n\n", uncleanToken)
+	}
+	if sb.Version == md.V08 {
+		d.super08()
+	} else {
+		d.super09()
+	}
+	d.bitmaps()
+	return d.Flush()
 }
 
 func (d *dumper) printf(format string, args ...any) { fmt.Fprintf(d.Writer, format, args...) }
 
 func (d *dumper) place() {
-	l, sb := d.f.Layout, &d.f.Super
+	l, sb := d.layout, &d.img.Super
+	if l == nil {
+		d.printf("\n")
+		return
+	}
 	d.printf("# md_size_sect %d\n", sb.MDSize)
 	d.printf("# md_offset %d\n# al_offset %d\n# bm_offset %d\n\n", l.Superblock, l.AL, l.Bitmap)
 }
 
 func (d *dumper) super09() {
-	sb := &d.f.Super
+	sb := &d.img.Super
 	d.printf("max-peers %d;\n", sb.MaxPeers)
 	d.place()
 	d.printf("node-id %d;\ncurrent-uuid 0x%016X;\nflags 0x%08X;\n", sb.NodeID, sb.CurrentUUID, uint32(sb.Flags))
 	if sb.Members != 0 { // Tools before DRBD 9.2 do not know this keyword.
 		d.printf("members 0x%016X;\n", sb.Members)
 	}
+	if features := d.img.Provenance.Features; features != 0 { // Only tools that write the field know this keyword.
+		d.printf("features 0x%016X;\n", features)
+	}
 	for n, p := range sb.Peers {
+		p.Flags |= d.img.Provenance.Peers[n]
 		d.printf("peer[%d] {\n    bitmap-index %d;\n    bitmap-uuid 0x%016X;\n    bitmap-dagtag 0x%016X;\n    flags 0x%08X;%s\n}\n",
 			n, p.BitmapIndex, p.BitmapUUID, p.BitmapDagtag, uint32(p.Flags), peerFlagNames(p.Flags))
 	}
@@ -92,6 +111,8 @@ var peerFlagTexts = []struct {
 	{md.PeerFencing, "fencing"},
 	{md.PeerFullSync, "full-sync"},
 	{md.PeerDeviceSeen, "seen"},
+	{md.PeerDivergenceBitmap, "divergence"},
+	{md.PeerBitmapAuthoritative, "authoritative"},
 	{md.NodeExists, "exists"},
 }
 
@@ -109,7 +130,7 @@ func peerFlagNames(f md.PeerFlags) string {
 }
 
 func (d *dumper) super08() {
-	sb := &d.f.Super
+	sb := &d.img.Super
 	d.place()
 	g := sb.GenOf08()
 	d.printf("uuid {\n    0x%016X; 0x%016X; 0x%016X; 0x%016X;\n    flags 0x%08X;\n}\n",
@@ -118,52 +139,49 @@ func (d *dumper) super08() {
 }
 
 func (d *dumper) tail() {
-	sb := &d.f.Super
-	d.printf("# al-extents %d;\nla-size-sect %d;\nbm-byte-per-bit %d;\n", sb.ALExtents, sb.EffectiveSize, sb.BytesPerBit)
+	sb := &d.img.Super
+	if d.layout != nil {
+		d.printf("# al-extents %d;\n", sb.ALExtents)
+	}
+	d.printf("la-size-sect %d;\nbm-byte-per-bit %d;\n", sb.EffectiveSize, sb.BytesPerBit)
 	d.printf("device-uuid 0x%016X;\nla-peer-max-bio-size %d;\n", sb.DeviceUUID, sb.PeerMaxBioSize)
 	d.printf("al-stripes %d;\nal-stripe-size-4k %d;\n", sb.Ring.Stripes, sb.Ring.StripeBlocks)
-	d.printf("# bm-bytes %d;\n", d.f.bitmapBytes())
+	d.printf("# bm-bytes %d;\n", bitmapBytesOf(sb))
 }
 
-// bitmaps prints all slots. As in drbdmeta, the line "bits-set" counts only the last slot.
-func (d *dumper) bitmaps() error {
-	for slot := range int(d.f.Super.MaxPeers) {
-		if d.f.Super.Version == md.V08 {
-			d.printf("bm {\n")
-		} else {
-			d.printf("bitmap[%d] {\n", slot)
-		}
-		if err := d.bitmap(d.f.words(slot)); err != nil {
-			return err
-		}
-		d.printf("}\n")
+// bitmaps prints all slots. As in drbdmeta, version 8 is printed and counted with the padding of its last page.
+func (d *dumper) bitmaps() {
+	sb := &d.img.Super
+	if sb.Version == md.V08 {
+		words := bitmapBytesOf(sb) / 8
+		d.printf("bm {\n")
+		d.bitmap(d.img.Bitmaps[0], words)
+		d.printf("}\n# bits-set %d;\n", d.img.Bitmaps[0].count(words*64))
+		return
 	}
-	d.printf("# bits-set %d;\n", d.bitsSet)
-	return nil
+	for s, slot := range d.img.Bitmaps {
+		d.printf("bitmap[%d] {\n", s)
+		d.bitmap(slot, wordsFor(uint64(sb.Bits())))
+		d.printf("}\n# bits-set[%d] %d;\n", s, d.img.Marked(s))
+	}
 }
 
-// bitmap prints the words of a slot, four to a line. Two or more consecutive lines of only zeroes, or of only ones,
+// bitmap prints the first words of a slot, four to a line. Two or more consecutive lines of only zeroes, or of only ones,
 // are printed as one word with a repeat count.
-func (d *dumper) bitmap(w *words) error {
-	p := wordPrinter{d: d, w: w}
-	d.bitsSet = 0
-	for i := uint64(0); i < w.n; i++ {
-		v, err := w.at(i)
-		if err != nil {
-			return err
+func (d *dumper) bitmap(slot Slot, words uint64) {
+	p := wordPrinter{d: d}
+	for _, run := range slot.first(words) {
+		for range run.Count {
+			p.add(run.Word)
 		}
-		d.bitsSet += uint64(bits.OnesCount64(v))
-		p.add(v)
 	}
 	p.flushRun()
 	p.flushLine()
-	return nil
 }
 
 // wordPrinter turns words into lines.
 type wordPrinter struct {
 	d    *dumper
-	w    *words
 	next uint64 // number of the first word that is not printed yet
 	fill uint64 // value of the run
 	run  uint64 // number of words in the run, always a multiple of four
@@ -219,7 +237,7 @@ func (p *wordPrinter) flushLine() {
 // comment prints the position on the device before some of the lines. drbdmeta wrongly multiplies that position by
 // the number of slots. We do the same, so that the dumps of both tools can be compared.
 func (p *wordPrinter) comment() {
-	if at := p.next * p.w.slots; at%32 == 0 {
-		p.d.printf("   # at %dkB\n", at*64*uint64(p.d.f.Super.BytesPerBit)/1024)
+	if at := p.next * uint64(p.d.img.Super.MaxPeers); at%32 == 0 {
+		p.d.printf("   # at %dkB\n", at*64*uint64(p.d.img.Super.BytesPerBit)/1024)
 	}
 }

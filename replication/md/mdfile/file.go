@@ -30,6 +30,8 @@ type File struct {
 	Place
 	Super  md.Superblock
 	Layout md.Layout
+
+	provenance md.Provenance // Only OpenAsIs and Restore set it. Store writes it.
 }
 
 // Open reads the superblock at p and checks that it belongs there.
@@ -41,6 +43,22 @@ func Open(p Place) (*File, error) { return openWith(p, func([]byte) {}) }
 // OpenIgnoringUnknown is Open for meta data that may have unknown flags. DropUnknown then writes
 // them without those flags.
 func OpenIgnoringUnknown(p Place) (*File, error) { return openWith(p, md.ClearUnknown) }
+
+// OpenAsIs is Open without md.CheckSettled. The File keeps the md.Provenance of a later DRBD, so the caller must not
+// change which blocks are marked.
+func OpenAsIs(p Place) (*File, error) {
+	var provenance md.Provenance
+	f, err := openWith(p, func(block []byte) {
+		if _, err := md.Decode(block); err == nil {
+			provenance = md.ProvenanceOf(block)
+			md.ClearUnknown(block)
+		}
+	})
+	if err == nil {
+		f.provenance = provenance
+	}
+	return f, err
+}
 
 // openWith lets edit change the superblock in memory before it is decoded.
 func openWith(p Place, edit func(block []byte)) (*File, error) {
@@ -143,7 +161,7 @@ func newFile(p Place, sb md.Superblock) (*File, error) {
 		return nil, err
 	}
 	sb.Place(l)
-	return &File{p, sb, l}, nil
+	return &File{Place: p, Super: sb, Layout: l}, nil
 }
 
 // FreshBitmap returns how many bytes of the bitmap area Create clears. If a size was already agreed, these bytes
@@ -160,6 +178,7 @@ func (f *File) Store() error {
 	}
 	block := make([]byte, md.BlockSize)
 	f.Super.Encode(block)
+	f.provenance.AddTo(block)
 	return f.putSuper(block)
 }
 

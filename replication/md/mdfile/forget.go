@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"github.com/urbd/urbd/replication/bitmap"
-	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/unit"
 )
 
@@ -21,10 +20,7 @@ func (f *File) StoreBitmap(b *bitmap.Bitmap) error {
 		}
 		b.MarkClean(i)
 	}
-	if err := f.Device.Sync(); err != nil {
-		return fmt.Errorf("syncing the bitmap: %w", err)
-	}
-	return nil
+	return f.syncBitmap()
 }
 
 func (f *File) pageAt(i int) int64 { return int64(f.Layout.Bitmap) + int64(i)*bitmap.PageSize }
@@ -38,7 +34,7 @@ func (f *File) pageAt(i int) int64 { return int64(f.Layout.Bitmap) + int64(i)*bi
 func (f *File) ForgetPeer(node int) error {
 	sb := &f.Super
 	slot := int(sb.Peers[node].BitmapIndex)
-	day0, free := dayZero(sb), freeSlot(sb)
+	day0, free := sb.DayZero(int(sb.NodeID)), sb.FreeSlot()
 	sb.Peers[node] = day0
 	if slot < 0 {
 		return f.Store()
@@ -68,24 +64,4 @@ func addSlot(b *bitmap.Bitmap, from, to int) {
 		}
 		first = end
 	}
-}
-
-// dayZero returns the record of an unallocated peer.
-func dayZero(sb *md.Superblock) md.Peer {
-	for n, p := range sb.Peers {
-		if p.BitmapIndex == -1 && p.Flags == 0 && n != int(sb.NodeID) {
-			return p
-		}
-	}
-	return md.Peer{BitmapIndex: -1}
-}
-
-// freeSlot returns a bitmap slot without owner, -1 if there is none.
-func freeSlot(sb *md.Superblock) int {
-	for s := range int(sb.MaxPeers) {
-		if !sb.SlotTaken(s) {
-			return s
-		}
-	}
-	return -1
 }

@@ -46,7 +46,7 @@ func withMarkedPeer(t *testing.T, version md.Version, slots uint32) *File {
 	if version == md.V09 {
 		sb.Peers[farPeer].BitmapIndex = 0
 	}
-	f, _, err := (&Image{Super: sb, Bitmaps: append([][]Run{{{1, 1}}}, make([][]Run, slots-1)...)}).Restore(Place{mdtest.NewImage(size), md.Internal, size}, nil)
+	f, _, err := (&Image{Super: sb, Bitmaps: append([]Slot{{{1, 1}}}, make([]Slot, slots-1)...)}).Restore(Place{mdtest.NewImage(size), md.Internal, size})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -77,12 +77,12 @@ func TestInterruptedOverwrite(t *testing.T) {
 		"restore over data": {md.V09, 31, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			img := Image{Super: withMarkedPeer(t, md.V09, c.slots).Super, Bitmaps: make([][]Run, c.slots)}
+			img := Image{Super: withMarkedPeer(t, md.V09, c.slots).Super, Bitmaps: make([]Slot, c.slots)}
 			img.Super.CurrentUUID = 0xbee0
 			sawVoid := false
 			interruptEverywhere(t, func() *File { return withMarkedPeer(t, c.version, 1) }, func(p Place) (err error) {
 				if c.restores {
-					_, _, err = img.Restore(p, nil)
+					_, _, err = img.Restore(p)
 				} else {
 					_, err = Create(p, img.Super)
 				}

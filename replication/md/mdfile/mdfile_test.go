@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/urbd/urbd/replication/actlog"
 	"github.com/urbd/urbd/replication/bitmap"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/md/mdtest"
@@ -129,24 +128,22 @@ func TestForgetPeer(t *testing.T) {
 	}
 }
 
-// TestRestoreSmaller: what does not fit the device is cut, and said.
+// TestRestoreSmaller: meta data whose agreed size does not fit the device are not written.
 func TestRestoreSmaller(t *testing.T) {
-	text := mdtest.Dump(t, "v09-int-64m-p3-restored")
-	img, err := Parse(strings.NewReader(text))
+	img, err := Parse(strings.NewReader(mdtest.Dump(t, "v09-int-64m-p3-restored")))
 	if err != nil {
 		t.Fatal(err)
 	}
-	disk := mdtest.NewImage(4 << 20)
-	p := Place{disk, md.Internal, 4 << 20}
-	f, r, err := img.Restore(p, &actlog.Ring{Stripes: 2, StripeBlocks: 8})
-	if err != nil || r.SizeWas != 0x1ffa8 || r.EffectiveIs != f.Layout.MaxData || !r.Truncated {
+	for _, size := range []int64{1 << 16, 4 << 20} {
+		disk := mdtest.NewImage(size)
+		if _, _, err := img.Restore(Place{disk, md.Internal, uint64(size)}); err == nil || !disk.Equal(mdtest.NewImage(size)) {
+			t.Errorf("a device of %d bytes was written: %v", size, err)
+		}
+	}
+	img.Super.EffectiveSize = 4096 // An administrator has shrunk the volume in the dump.
+	p := Place{mdtest.NewImage(4 << 20), md.Internal, 4 << 20}
+	if _, r, err := img.Restore(p); err != nil || open(t, p).Super.EffectiveSize != 4096 {
 		t.Errorf("%+v, %v", r, err)
-	}
-	if _, err := open(t, p).LoadBitmap(); err != nil {
-		t.Error(err)
-	}
-	if _, _, err := img.Restore(Place{mdtest.NewImage(1 << 16), md.Internal, 1 << 16}, nil); err == nil {
-		t.Error("restored to a device of 64 KiB")
 	}
 }
 
@@ -169,7 +166,7 @@ func TestGoldenRestore(t *testing.T) {
 			t.Errorf("%s:\n%+v\n%+v", name, img.Super, want.Super)
 		}
 		p.Device = mdtest.NewImage(int64(p.Capacity))
-		f, _, err := img.Restore(p, nil)
+		f, _, err := img.Restore(p)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -193,6 +190,7 @@ func TestParseErrors(t *testing.T) {
 		{"max-peers 3", "max-peers @", "Parse error in line 6: number ([0-9], up to 20 digits) expected; got invalid input character '\\x40' [@]"},
 		{"bitmap[0] {", "bitmap[0] { 5;", "Parse error in line 225: keyword 'times' expected, not ';'"},
 		{"bitmap[0] {", "bitmap[0] { version;", "Parse error in line 225: repeat count, 16-digit hex number, or closing brace (}) expected, not 'version'"},
+		{"bitmap[0] {", "bitmap[0] { -3 times 0xFFFFFFFFFFFFFFFF;", "Parse error in line 225: repeat count -3 is not positive"},
 		{"bitmap[0] {", "bitmap[0] ;", "Parse error in line 225: opening brace ({) expected, not ';'"},
 		{"bitmap[0] {", "bitmap[7] {", "Parse error in line 225: Expected peer slot 0 but found 7"},
 		{"bm-byte-per-bit 4096", "bm-byte-per-bit 4097", "Invalid value for bm-byte-per-bit: value must be a power-of-two multiple of 4096"},
@@ -224,7 +222,8 @@ func FuzzParse(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		img, err := Parse(strings.NewReader(text))
 		if err != nil {
-			if _, ok := errors.AsType[*ParseError](err); !ok {
+			_, isRefused := errors.AsType[*md.Error](err)
+			if _, ok := errors.AsType[*ParseError](err); !ok && !isRefused {
 				t.Fatal(err)
 			}
 			return
@@ -233,7 +232,7 @@ func FuzzParse(f *testing.F) {
 			return
 		}
 		p := Place{mdtest.NewImage(1 << 30), md.Internal, 1 << 30}
-		file, _, err := img.Restore(p, nil)
+		file, _, err := img.Restore(p)
 		if err != nil {
 			return
 		}
@@ -279,20 +278,21 @@ func TestWords(t *testing.T) {
 		if err := f.StoreBitmap(b); err != nil {
 			t.Fatal(err)
 		}
+		img, err := f.Image()
+		if err != nil {
+			t.Fatal(err)
+		}
 		for s := range b.Slots() {
-			if err := compareWords(f.words(s), slotBytes(b, s)); err != nil {
+			if err := compareWords(cursor{runs: img.Bitmaps[s]}, slotBytes(b, s)); err != nil {
 				t.Fatalf("%d slots, slot %d: %v", slots+1, s, err)
 			}
 		}
 	}
 }
 
-func compareWords(w *words, want []byte) error {
+func compareWords(w cursor, want []byte) error {
 	for i := range uint64(len(want) / 8) {
-		v, err := w.at(i)
-		if err != nil {
-			return err
-		}
+		v := w.next()
 		for n := range 8 {
 			if byte(v>>(8*n)) != want[int(i)*8+n] {
 				return fmt.Errorf("word %d: %#x, want % x", i, v, want[i*8:i*8+8])

@@ -1,7 +1,6 @@
 package mdfile
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -77,12 +76,8 @@ func (f *File) moveTo(to *File) error {
 
 // fillVoidBitmap sets all bits in all slots, and then clears the flags that have asked for that.
 func (f *File) fillVoidBitmap() error {
-	size := f.bitmapBytes()
-	ones := bytes.Repeat([]byte{0xff}, int(min(size, chunk)))
-	for at := uint64(0); at < size; at += chunk {
-		if err := f.put(ones[:min(chunk, size-at)], f.Layout.Bitmap+at); err != nil {
-			return err
-		}
+	if err := f.MarkAll(); err != nil {
+		return err
 	}
 	for n := range f.Super.Peers {
 		f.Super.Peers[n].Flags &^= md.PeerFullSync

@@ -34,6 +34,11 @@ func (f *File) carrySums(to *File, change func() error) error {
 			return err
 		}
 		isMoved = move()
+		if !fits {
+			if err := f.EraseSums(f.Super.EffectiveSize); err != nil {
+				return err
+			}
+		}
 	}
 	if err := change(); err != nil {
 		return err

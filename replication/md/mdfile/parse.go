@@ -9,21 +9,8 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// Image is what a dump says: a superblock without geometry, and the bitmap
-// slots as runs of equal 64-bit words.
-type Image struct {
-	Super   md.Superblock
-	Bitmaps [][]Run
-
-	// Later versions of drbdmeta print these two. They are checked, and never stored.
-	features uint64
-	bookmark md.BookmarkFlags
-}
-
-// Run is a 64-bit word of a bitmap slot that repeats Count times. Bit 0 of the word is its lowest block.
-type Run struct{ Count, Word uint64 }
-
-// Parse reads a dump that Dump or drbdmeta dump-md has written. It returns a *ParseError if the text is malformed.
+// Parse reads a dump that Dump or drbdmeta dump-md has written. It returns a *ParseError if the text is malformed, and an
+// *md.Error if it has a feature that urbd does not know.
 func Parse(r io.Reader) (img *Image, err error) {
 	p := &parser{s: newScanner(r)}
 	defer func() {
@@ -37,6 +24,9 @@ func Parse(r io.Reader) (img *Image, err error) {
 	}()
 	p.advance()
 	p.image()
+	if p.img.Provenance, err = p.img.Super.AdmitDumped(p.features, p.bookmarkFlags); err != nil {
+		return nil, err
+	}
 	return &p.img, nil
 }
 
@@ -49,6 +39,10 @@ type parser struct {
 	tok  token
 	line int // The line number of tok.
 	img  Image
+
+	// Later versions of drbdmeta print these two.
+	features      uint64
+	bookmarkFlags md.BookmarkFlags
 }
 
 func (p *parser) advance() {
@@ -204,7 +198,7 @@ func (p *parser) image09() {
 		p.punct(";")
 	}
 	if p.isKeyword("features") {
-		p.img.features = p.hex64()
+		p.features = p.hex64()
 		p.punct(";")
 	}
 	p.peers()
@@ -237,7 +231,7 @@ func (p *parser) bookmark() {
 	p.stmt64("bitmap-uuid")
 	p.stmt64("bitmap-dagtag")
 	p.stmtNumber("since", math.MinInt64, math.MaxInt64)
-	p.img.bookmark = md.BookmarkFlags(p.stmtFlags())
+	p.bookmarkFlags = md.BookmarkFlags(p.stmtFlags())
 	p.stmtNumber("bitmap-index", -1, md.MaxNodes-1)
 	p.punct("}")
 }
@@ -299,12 +293,15 @@ func (p *parser) common() {
 
 // bitmap reads the words of one slot.
 func (p *parser) bitmap() {
-	var runs []Run
+	var runs Slot
 	p.punct("{")
 	for !p.is("}") {
 		run := Run{Count: 1}
 		switch p.tok.kind {
 		case number:
+			if p.tok.value == 0 || p.tok.text[0] == '-' {
+				p.fail("repeat count %s is not positive", p.tok.text)
+			}
 			run.Count = p.number()
 			p.keyword("times")
 			run.Word = p.hex64()

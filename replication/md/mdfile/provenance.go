@@ -2,10 +2,8 @@ package mdfile
 
 import (
 	"fmt"
-	"math/bits"
 
 	"github.com/urbd/urbd/replication/md"
-	"github.com/urbd/urbd/replication/unit"
 )
 
 // checkSettled reads the bitmap for md.CheckSettled.
@@ -16,31 +14,6 @@ func (f *File) checkSettled() error {
 	}
 	defer b.Release()
 	return f.Super.CheckSettled(b.Weight)
-}
-
-// Admit refuses a dump if Open would refuse the disk that it was made of, and removes the flags of md.HasProvenance.
-func (img *Image) Admit() error {
-	return img.Super.AdmitDumped(img.features, img.bookmark, img.markedBlocks)
-}
-
-// markedBlocks returns how many blocks of 4 KiB a slot marks. It leaves out the bits beyond the agreed size, which
-// drbdmeta sets at times.
-func (img *Image) markedBlocks(slot int) uint64 {
-	if slot >= len(img.Bitmaps) {
-		return 0 // Restore refuses a peer with such a slot.
-	}
-	var marked uint64
-	left := uint64(img.Super.Bits())
-	for _, run := range img.Bitmaps[slot] {
-		whole := min(run.Count, left/64)
-		marked += whole * uint64(bits.OnesCount64(run.Word))
-		left -= whole * 64
-		if whole < run.Count {
-			marked += uint64(bits.OnesCount64(run.Word & (1<<left - 1)))
-			break
-		}
-	}
-	return marked * uint64(img.Super.BytesPerBit/unit.BlockSize)
 }
 
 // DropProvenance stores the superblock if the one on the device has the flags of md.HasProvenance. That has to happen

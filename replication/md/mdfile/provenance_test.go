@@ -177,11 +177,13 @@ func TestDumpsOfLaterDRBD(t *testing.T) {
 		{"a fifth feature", laterDump(0x17, "", ""), "of which 0x10 is unknown"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
+			p := Place{mdtest.NewImage(1 << 20), md.Internal, 1 << 20}
+			var f *File
 			img, err := Parse(strings.NewReader(c.dump))
-			if err != nil {
-				t.Fatal(err)
+			if err == nil {
+				checkRestoredAsIs(t, img, p)
+				f, err = Open(p)
 			}
-			f, _, err := img.Restore(Place{mdtest.NewImage(1 << 20), md.Internal, 1 << 20}, nil)
 			if c.refusal != "" {
 				if err == nil || !strings.Contains(err.Error(), c.refusal) {
 					t.Fatalf("%v, want %q", err, c.refusal)
@@ -191,9 +193,27 @@ func TestDumpsOfLaterDRBD(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+			if err := f.DropProvenance(); err != nil {
+				t.Fatal(err)
+			}
 			if block := superblockAt(t, f); md.HasProvenance(block) || f.Super.Peers[1].Flags != md.PeerDeviceSeen {
-				t.Errorf("restored with the features %#x and the peer's flags %#x", block[0x1f], f.Super.Peers[1].Flags)
+				t.Errorf("taken over with the features %#x and the peer's flags %#x", block[0x1f], f.Super.Peers[1].Flags)
 			}
 		})
+	}
+}
+
+// checkRestoredAsIs restores img, and checks that the next dump gives DRBD its notes back.
+func checkRestoredAsIs(t *testing.T, img *Image, p Place) {
+	if _, _, err := img.Restore(p); err != nil {
+		t.Fatal(err)
+	}
+	f, err := OpenAsIs(p)
+	if err != nil {
+		t.Fatal(err)
+	}
+	again, err := Parse(strings.NewReader(dump(t, f)))
+	if err != nil || again.Provenance != img.Provenance || again.Provenance.Peers[1] != 0x60 || again.Marked(0) != img.Marked(0) {
+		t.Errorf("restored and dumped: %+v, %v", again, err)
 	}
 }

@@ -6,7 +6,6 @@ import (
 
 	"github.com/urbd/urbd/replication/actlog"
 	"github.com/urbd/urbd/replication/md"
-	"github.com/urbd/urbd/replication/unit"
 )
 
 const (
@@ -21,47 +20,52 @@ const (
 // freshALExtents is the value of al-extents that drbdmeta stores. An attach replaces it.
 const freshALExtents = 257
 
-// Restored says what Restore had to change to make the dump fit the device.
+// Restored says which bits of the dump Restore has left out.
 type Restored struct {
-	SizeWas     unit.Sector // the agreed size of the dump, if it had to be reduced
-	Truncated   bool        // words beyond the bitmap were left out
-	EffectiveIs unit.Sector
+	Truncated bool // There were words beyond the bitmap's area.
+	Surplus   int  // See ClearSurplusBits.
 }
 
-// Restore writes meta data with the content of img and the geometry of p, in the same order as Create. If ring is
-// not nil, it replaces the dump's layout of the activity log. Restore initialises the activity log, so it marks the
-// meta data clean whatever the dump says. That matters because drbdmeta 9.22 dumps version 8 without flags. Mirrors
-// meta_restore_md.
-func (img *Image) Restore(p Place, ring *actlog.Ring) (*File, Restored, error) {
-	if err := img.Admit(); err != nil {
-		return nil, Restored{}, err
-	}
+// Restore writes meta data with the content of img and the geometry of p, in the same order as Create. It writes
+// nothing if they would not be valid, or would leave less than their agreed size for data.
+//
+// Restore initialises the activity log. So it marks the meta data clean unless they are a Primary's, whatever the dump
+// says. That matters because drbdmeta 9.22 dumps version 8 without flags. Mirrors meta_restore_md.
+func (img *Image) Restore(p Place) (*File, Restored, error) {
 	sb := img.Super
 	sb.ALExtents = freshALExtents
-	sb.Flags |= md.ALClean
-	if ring != nil {
-		sb.Ring = *ring
-	}
-	f, err := newFile(p, sb)
-	if err != nil {
-		return nil, Restored{}, err
+	if sb.Flags&md.PrimaryInd == 0 {
+		sb.Flags |= md.ALClean
 	}
 	var r Restored
-	if f.Super.EffectiveSize > f.Layout.MaxData {
-		r.SizeWas = f.Super.EffectiveSize
-		f.Super.EffectiveSize = f.Layout.MaxData
+	f, err := newFittingFile(p, sb)
+	if err != nil {
+		return nil, r, err
 	}
-	r.EffectiveIs = f.Super.EffectiveSize
+	f.provenance = img.Provenance
 	err = f.overwrite(func() (err error) {
 		if r.Truncated, err = f.putBitmaps(img.Bitmaps); err != nil {
 			return fmt.Errorf("writing the bitmap: %w", err)
 		}
-		return nil
+		r.Surplus, err = f.ClearSurplusBits()
+		return err
 	})
 	if err != nil {
 		return nil, r, err
 	}
 	return f, r, nil
+}
+
+// newFittingFile is newFile for meta data that must be valid, and must leave the data of their agreed size alone.
+func newFittingFile(p Place, sb md.Superblock) (*File, error) {
+	if err := sb.CheckFields(); err != nil {
+		return nil, err
+	}
+	f, err := newFile(p, sb)
+	if err == nil && sb.EffectiveSize > f.Layout.MaxData {
+		return nil, fmt.Errorf("the meta data would leave %d sectors for data, and %d were agreed", f.Layout.MaxData, sb.EffectiveSize)
+	}
+	return f, err
 }
 
 // cursor walks the words of a slot.
@@ -82,18 +86,11 @@ func (c *cursor) next() uint64 {
 	return c.runs[0].Word
 }
 
-// rest reports whether any set bit is left.
-func (c *cursor) rest() bool {
-	for i, r := range c.runs {
-		if r.Word != 0 && (i > 0 || c.used < r.Count) && r.Count > 0 {
-			return true
-		}
-	}
-	return false
-}
+// rest reports whether any word is left.
+func (c *cursor) rest() bool { return len(c.runs) > 1 || len(c.runs) == 1 && c.used < c.runs[0].Count }
 
 // putBitmaps writes all slots, interleaved, chunk by chunk.
-func (f *File) putBitmaps(slots [][]Run) (truncated bool, err error) {
+func (f *File) putBitmaps(slots []Slot) (truncated bool, err error) {
 	cursors := make([]cursor, len(slots))
 	for s := range slots {
 		cursors[s].runs = slots[s]

@@ -1,6 +1,7 @@
 package mdfile
 
 import (
+	"encoding/binary"
 	"fmt"
 	"slices"
 
@@ -44,7 +45,7 @@ func (f *File) AddSlots(slots uint32, capacity uint64) (*File, error) {
 		return nil, err
 	}
 	to.Super.Flags = f.Super.Flags
-	w := widening{from: f, to: to, old: make([]byte, f.bitmapBytes()), free: freeSlot(&f.Super)}
+	w := widening{from: f, to: to, old: make([]byte, f.bitmapBytes()), free: f.Super.FreeSlot()}
 	if _, err := f.Device.ReadAt(w.old, int64(f.Layout.Bitmap)); err != nil {
 		return nil, fmt.Errorf("reading the bitmap: %w", err)
 	}
@@ -145,10 +146,7 @@ func (w *widening) inPlace() error {
 	if err := w.writeBitmap(true, false); err != nil {
 		return err
 	}
-	if err := w.to.Device.Sync(); err != nil {
-		return fmt.Errorf("syncing the bitmap: %w", err)
-	}
-	return nil
+	return w.to.syncBitmap()
 }
 
 // writeBitmap writes the bitmap area of the new layout. The new slots stay empty unless
@@ -180,7 +178,8 @@ func (w *widening) writeBitmap(fillNew, keepOld bool) error {
 func (w *widening) fill(buf []byte, offset uint64, fillNew bool) {
 	clear(buf)
 	oldSlots, slots := uint64(w.from.Super.MaxPeers), uint64(w.to.Super.MaxPeers)
-	rows := (uint64(w.from.Super.Bits()) + 31) / 32
+	size := uint64(w.from.Super.Bits())
+	rows := (size + 31) / 32
 	for i := 0; i < len(buf); i += wordBytes {
 		word := (offset + uint64(i)) / wordBytes
 		row, slot := word/slots, word%slots
@@ -193,7 +192,7 @@ func (w *widening) fill(buf []byte, offset uint64, fillNew bool) {
 		case w.free >= 0:
 			copy(buf[i:i+wordBytes], w.old[(row*oldSlots+uint64(w.free))*wordBytes:])
 		default:
-			copy(buf[i:i+wordBytes], "\xff\xff\xff\xff")
+			binary.LittleEndian.PutUint32(buf[i:], uint32(uint64(1)<<min(size-row*32, 32)-1))
 		}
 	}
 }

@@ -112,11 +112,20 @@ func (f *File) label(size unit.Sector) (area checksum.Area, label checksum.Label
 	return area, label, ok
 }
 
-// EraseLabel erases the label for good, unless it has become a part of a volume of the given size.
-func (f *File) EraseLabel(size unit.Sector) error {
+// EraseSums zeroes the checksums of a disk that gives them up, so that nothing of them is left where the volume may grow.
+// It does nothing without a label, or if their area has become a part of a volume of the given size. With a size of 0 it
+// erases only the label: such a disk has stored no checksum, and may have data anywhere.
+//
+// The label goes last, so that a later call completes what an interruption has left.
+func (f *File) EraseSums(size unit.Sector) error {
 	area, _, ok := f.label(size)
 	if !ok {
 		return nil
+	}
+	if size != 0 {
+		if err := f.zeroSparingly(area.Start, area.LabelAt()-area.Start); err != nil {
+			return fmt.Errorf("erasing the checksums: %w", err)
+		}
 	}
 	if err := f.put(make([]byte, checksum.BlockBytes), area.LabelAt()); err != nil {
 		return err
@@ -127,8 +136,23 @@ func (f *File) EraseLabel(size unit.Sector) error {
 	return nil
 }
 
+// zeroSparingly is zero for a range of which most reads as zeroes as a rule. It keeps a thin disk thin, and flushes.
+func (f *File) zeroSparingly(start, n uint64) (err error) {
+	unreadable := f.eachNonZero(start, n, func(offset uint64, data []byte) bool {
+		err = f.put(zeroChunk[:len(data)], start+offset)
+		return err == nil
+	})
+	if unreadable != nil {
+		err = f.zero(start, n)
+	}
+	if err != nil {
+		return err
+	}
+	return f.Device.Sync()
+}
+
 // eraseAnyLabel is for fresh meta data, which must not inherit the checksums of earlier ones.
-func (f *File) eraseAnyLabel() error { return f.EraseLabel(f.Super.EffectiveSize) }
+func (f *File) eraseAnyLabel() error { return f.EraseSums(f.Super.EffectiveSize) }
 
 // CapacityForSums returns the bytes of the smallest device, from s.Capacity on, on which internal meta data of that shape
 // and checksums leave the given size for data. An error is that of a shape which has no layout.

@@ -71,7 +71,7 @@ func TestWhatAnAttachMakesOfChecksums(t *testing.T) {
 		{"another program has attached it", foreign, 0, anew},
 		{"another program has grown the volume", func(d *withSums) { foreign(d); filled(d) }, 0, none},
 		{"another program has made meta data", func(d *withSums) { d.edit(func(f *File) { f.Super = d.fresh() }) }, 0, none},
-		{"the label is lost", func(d *withSums) { f := d.open(); d.must(f, f.EraseLabel(0)) }, 0, anew},
+		{"the label is lost", func(d *withSums) { f := d.open(); d.must(f, f.EraseSums(0)) }, 0, anew},
 		{"they were being stopped", func(d *withSums) { d.edit(func(f *File) { f.Super.Seal = md.SealWanted }) }, 0, anew},
 		{"the size fits", func(*withSums) {}, unit.SectorsOf(sumsStart), kept},
 		{"the size needs them", func(*withSums) {}, unit.SectorsOf(sumsStart) + 1, wanted},
@@ -86,8 +86,8 @@ func TestWhatAnAttachMakesOfChecksums(t *testing.T) {
 		}, 0, moved},
 		{"to v08 and back", func(d *withSums) {
 			for _, convert := range []func(*md.Superblock) (md.Superblock, error){
-				func(sb *md.Superblock) (md.Superblock, error) { return sb.ToV08(true) },
-				func(sb *md.Superblock) (md.Superblock, error) { return sb.ToV09(1, true) },
+				func(sb *md.Superblock) (md.Superblock, error) { return sb.ToV08(0, true) },
+				func(sb *md.Superblock) (md.Superblock, error) { return sb.ToV09(1), nil },
 			} {
 				f := d.open()
 				f.Super, _ = convert(&f.Super) // Force accepts every loss.

@@ -156,6 +156,7 @@ func init() { // breaks the cycle from commands to help to commands
 		{name: "create-md", scope: scopeVolume, calls: (*app).createMD, help: "write fresh meta data", example: "create-md r0 --max-peers=3",
 			extra: join(values("max-peers", "peer-max-bio-size", "al-stripes", "al-stripe-size-kB"), force,
 				values("effective-size", "bitmap-block-size", "diskful-peers", "initial-current-uuid"),
+				values("initialize-bitmap", "peers", "bitmap-slots"),
 				flags("consistent", "uptodate", "peers-outdated", "rotate-uuids"),
 				[]cmdOption{{name: "checksums", help: "Have the disk keep a checksum of each block, also if data of an unknown size may need that 0.1 % of its room."},
 					{name: "no-checksums", help: "Give the disk no checksums, also when it grows. By default it gets them if its data leave the room."}})},

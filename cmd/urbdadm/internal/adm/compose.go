@@ -235,7 +235,7 @@ func (a *app) attachCalls(t target) []*call {
 func (a *app) attach(t target, v *config.Volume) []*call {
 	args := []string{itoa(v.Minor), v.Disk, v.MetaDevice(), metaIndex(v, false)}
 	return []*call{
-		meta(t.res.Name, v, nil, "repair-md").tolerant(),
+		meta(t.res.Name, v, []string{"--node-id=" + itoa(t.host.NodeID)}, "repair-md").tolerant(),
 		meta(t.res.Name, v, nil, "apply-al").tolerant(),
 		setup(t.res.Name, "attach", append(args, a.override(diskOptionsOf(v))...)...),
 	}

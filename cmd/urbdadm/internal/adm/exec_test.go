@@ -82,7 +82,7 @@ func TestExitCodes(t *testing.T) {
 		{"killed", "*) kill -9 $$;;", "primary r0", 20, ""},
 		{"staged failure is 1", `*new-minor*) exit 10;;`, "up r1", 1, "urbdsetup show r1\nurbdsetup new-resource r1 1 --auto-promote=no\nurbdsetup new-minor r1 3 0\nurbdsetup show r1\n"},
 		{"no connect after a failed attach", `*attach*) exit 10;;`, "up r1", 1, ""},
-		{"apply-al may fail", `*apply-al*) exit 20;;`, "attach r1", 0, "urbdmeta 3 v09 /dev/b flex-external repair-md\nurbdmeta 3 v09 /dev/b flex-external apply-al\nurbdsetup attach 3 /dev/a /dev/b flexible --al-extents=300\n"},
+		{"apply-al may fail", `*apply-al*) exit 20;;`, "attach r1", 0, "urbdmeta 3 v09 /dev/b flex-external --node-id=1 repair-md\nurbdmeta 3 v09 /dev/b flex-external apply-al\nurbdsetup attach 3 /dev/a /dev/b flexible --al-extents=300\n"},
 		{"dstate falls back", `urbdsetup*) exit 10;;`, "dstate r1", 0, "urbdsetup dstate 3\nurbdmeta 3 v09 /dev/b flex-external dstate\n"},
 		{"dstate falls back without a server", `urbdsetup*) exit 20;;`, "dstate r1", 0, "urbdsetup dstate 3\nurbdmeta 3 v09 /dev/b flex-external dstate\n"},
 		{"outdate: 17 is final", `urbdsetup*) exit 17;;`, "outdate r1", 17, "urbdsetup outdate 3\n"},

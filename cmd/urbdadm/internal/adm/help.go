@@ -121,6 +121,9 @@ func (a *app) helpCommand(c *command) int {
 	if arguments := scopeArguments[c.scope]; arguments != nil && c.usage == "" {
 		a.helpTable("Arguments", arguments)
 	}
+	if a.underDRBDName() {
+		a.helpGeneral()
+	}
 	if opts := c.options(); len(opts) > 0 {
 		fmt.Fprintf(a.stdout, "\nOPTIONS FOR %s:\n", c.name)
 		task := ""
@@ -134,9 +137,7 @@ func (a *app) helpCommand(c *command) int {
 		}
 	}
 	fmt.Fprintf(a.stdout, "\nEXAMPLE:\n  %s %s\n", a.name, c.example)
-	if a.underDRBDName() {
-		a.helpGeneral()
-	} else {
+	if !a.underDRBDName() {
 		fmt.Fprintf(a.stdout, "\n'%s --help' lists the options of all commands, such as --dry-run.\n", a.name)
 	}
 	fmt.Fprintln(a.stdout)
