@@ -244,7 +244,7 @@ func (d *Device) forgetUnseen(s *md.Superblock) {
 		return
 	}
 	for i := range s.Peers {
-		if p := &s.Peers[i]; p.BitmapUUID != 0 {
+		if p := &s.Peers[i]; p.BitmapUUID != 0 && p.BitmapIndex >= 0 {
 			s.CurrentUUID, p.BitmapUUID = p.BitmapUUID, 0
 		}
 	}
