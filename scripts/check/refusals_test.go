@@ -37,6 +37,7 @@ var advisedElsewhere = map[string][]string{
 	"only a program of another release can cause it":    {"the step %q"},
 	"urbdmeta's main adds the next step to every error": {"fmt.Fprintln(e.stderr,"},
 	"the caller makes a refusal of it": {"it does not begin with", "neither a block device nor a plain file", "out of range (0...",
+		"max-peers out of range", "bitmap-block-size must be",
 		"invalid initialize-bitmap-mode", "is not a size", "is no node id from 0 to 31", "missing ]", "not an %s address", "is still up, and the next daemon"},
 	"it is no refusal": {"^help$", "^quit$", "events were lost"},
 }
