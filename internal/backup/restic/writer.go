@@ -355,7 +355,7 @@ func (w *Writer) Commit(ctx context.Context) (folder.State, error) {
 	if err != nil {
 		return s, err
 	}
-	if err := w.repository.addNote(ctx, w.catalog, note{Data: w.key, Tree: w.data.Tree, State: &s}, w.table.write, label, spare); err != nil {
+	if err := w.repository.addNote(ctx, w.catalog, note{Data: w.key, Tree: w.data.Tree, State: &s}, w.table.write, spare, label); err != nil {
 		return s, err
 	}
 	// Until the note, another sender may have taken the data for the remains of a backup that has failed long ago.
