@@ -46,10 +46,12 @@ type RestoreFacts struct {
 	Restore
 	IsStored   bool   `json:"is-stored,omitempty"` // This node's file has this version, or the node needs no file.
 	StoreError string `json:"store-error,omitempty"`
-	// Awaited are the connected peers that have not answered this version yet. Silent are those that have never spoken of
-	// restores, as kernel DRBD does not.
+	// Awaited are the connected peers that have not stored this version yet. Silent are those that know nothing of restores,
+	// as kernel DRBD does not.
 	Awaited []string `json:"awaited,omitempty"`
 	Silent  []string `json:"silent,omitempty"`
+	// PeerErrors says, by the name of an awaited peer, why that peer has failed to store this version.
+	PeerErrors map[string]string `json:"peer-errors,omitempty"`
 }
 
 // Restore decodes Facts.Restore. It is the zero value without the facts.

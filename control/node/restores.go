@@ -97,7 +97,7 @@ func (r *resource) restoreView(s *replication.Status) unfinished.View {
 	view := unfinished.View{Name: r.name(), IsPrimary: s.Role == state.Primary, Stamps: r.diskStamps()}
 	for i := range s.Conns {
 		if c := &s.Conns[i]; c.State == state.Connected && !r.isWitness(uint32(c.Peer)) { // A witness makes no backups.
-			view.Peers = append(view.Peers, unfinished.Peer{Node: c.Peer, Name: r.peerName(uint32(c.Peer)), Vouches: vouches(s, c)})
+			view.Peers = append(view.Peers, unfinished.Peer{Node: c.Peer, Name: r.peerName(uint32(c.Peer)), Vouches: vouches(s, c), IsDeaf: !c.AnswersLooks})
 		}
 	}
 	return view

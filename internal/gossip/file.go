@@ -11,15 +11,17 @@ import (
 // ClosePatience is how long the end of a resource waits for a last write.
 const ClosePatience = time.Second
 
+// retryPeriod is the time from a failed write to the step that repeats it.
+const retryPeriod = 5 * time.Second
+
 // file is the file of a record. Its file system may hang, so only goroutines touch it that nobody has to wait for.
 type file struct {
 	mu      sync.Mutex
 	next    func()        // The write that waits.
 	writing chan struct{} // It is closed when the writer ends, and nil while there is none.
+	retry   *time.Timer   // It wakes the keeper. It is nil unless the last write has failed, and its value matters.
 
-	// These belong to read, and then to the writer.
-	text      []byte
-	hasWarned bool // The last write has failed, and the log says so.
+	text []byte // It belongs to read, and then to the writer.
 }
 
 func (k *Keeper[Note, Has]) read(into any) error {
@@ -32,7 +34,8 @@ func (k *Keeper[Note, Has]) read(into any) error {
 }
 
 // Store has a value written, and must not be called before Load has read the file. The channel gets the outcome, unless a
-// later value overtakes this one before its write has begun. The log tells of a failure if the value matters.
+// later value overtakes this one before its write has begun. If the value matters, the log tells of a failure, and a step
+// follows it after a while, so that the owner can store the record again.
 func (k *Keeper[Note, Has]) Store(value any, matters bool) <-chan error {
 	text, err := stored.Kind{}.Encode(value)
 	if err != nil {
@@ -44,10 +47,10 @@ func (k *Keeper[Note, Has]) Store(value any, matters bool) <-chan error {
 	f.next = func() {
 		err := k.write(text)
 		isLoss := err != nil && matters
-		if isLoss && !f.hasWarned {
+		if isLoss && !k.IsUnstored() {
 			k.record.Log.Warn().Err(err).Msg(k.record.Name + " could not be stored, so after a reboot this node knows only what its peers tell")
 		}
-		f.hasWarned = isLoss
+		k.scheduleRetry(isLoss)
 		outcome <- err
 	}
 	if f.writing == nil {
@@ -55,6 +58,26 @@ func (k *Keeper[Note, Has]) Store(value any, matters bool) <-chan error {
 		go f.writeAll()
 	}
 	return outcome
+}
+
+// IsUnstored reports whether the last write has failed, and its value matters.
+func (k *Keeper[Note, Has]) IsUnstored() bool {
+	k.file.mu.Lock()
+	defer k.file.mu.Unlock()
+	return k.file.retry != nil
+}
+
+func (k *Keeper[Note, Has]) scheduleRetry(isDue bool) {
+	f := &k.file
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.retry != nil {
+		f.retry.Stop()
+		f.retry = nil
+	}
+	if isDue {
+		f.retry = time.AfterFunc(retryPeriod, k.Wake)
+	}
 }
 
 func (f *file) writeAll() {

@@ -63,8 +63,13 @@ type Job struct {
 	differences []*differences // There is one for each target, unless every block is written.
 }
 
-// Choose opens the state.
+// Choose opens the state, unless the destination is known to be unable to remember the restore.
 func (j *Job) Choose(ctx context.Context) (err error) {
+	if r, isResource := j.To.(*Resource); isResource {
+		if err := r.checkFolders(ctx); err != nil {
+			return err
+		}
+	}
 	last, word := j.To.Last(), j.Word
 	goesOn := word == "" && last.State != "" && last.IsUnfinished()
 	if goesOn {

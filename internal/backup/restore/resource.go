@@ -19,6 +19,7 @@ import (
 	"github.com/urbd/urbd/internal/backup/folder"
 	"github.com/urbd/urbd/internal/cli/terminal"
 	"github.com/urbd/urbd/internal/jsonform"
+	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/internal/service/promoter"
 	"github.com/urbd/urbd/internal/service/servicefile"
 	"github.com/urbd/urbd/internal/view"
@@ -34,7 +35,8 @@ type Resource struct {
 	now    *control.Resource
 	last   control.Restore
 
-	written uint64 // It is what sectorsWritten returned before Open.
+	written   uint64 // It is what sectorsWritten returned before Open.
+	hasFailed bool   // The last record was a beginning that not all nodes have stored.
 }
 
 // FindResource asks the daemon for a resource.
@@ -182,16 +184,46 @@ func (r *Resource) checkUnused(state string) error {
 // How long Remember waits for the daemons.
 const (
 	answerPatience = time.Minute
-	// greetingPatience is for a peer that has not spoken of restores. One that knows them does that as soon as it connects.
-	greetingPatience = 3 * time.Second
+	// folderTimeout leaves a peer the time to tell that its folder works again. It looks at that once a second.
+	folderTimeout = 3 * time.Second
 )
+
+const (
+	repairFolder = "Make /var/lib/urbd writable, with room to spare"
+	repairPeer   = repairFolder + ", or take that node down"
+)
+
+// checkFolders refuses a restore whose record a node with a disk is known to be unable to store. Remember would find that
+// too, but a rollback has stopped the service and taken a snapshot by then.
+func (r *Resource) checkFolders(ctx context.Context) error {
+	hasDisk := func(d control.Device) bool { return d.Info.DiskState != genl.Diskless }
+	cannotStore := func(c control.Connection) bool {
+		return c.Facts.CannotStoreVote && slices.ContainsFunc(c.PeerDevices, func(p control.PeerDevice) bool { return p.Info.DiskState != genl.Diskless })
+	}
+	for began := time.Now(); ; {
+		if err := r.look(); err != nil {
+			return err
+		}
+		peer := slices.IndexFunc(r.now.Connections, cannotStore)
+		switch {
+		case r.now.Facts.VotesUnwritable != "" && slices.ContainsFunc(r.now.Devices, hasDisk):
+			return fmt.Errorf("this node could not store its record of the restore: %s. %s", r.now.Facts.VotesUnwritable, repairFolder)
+		case peer < 0:
+			return nil
+		case time.Since(began) > folderTimeout:
+			return fmt.Errorf("%s could not store its record of the restore. %s", r.now.Connections[peer].Net.Name, repairPeer)
+		}
+		if err := pause.For(ctx, folderTimeout/10); err != nil {
+			return err
+		}
+	}
+}
 
 // Remember implements Destination. It returns when this node and its connected peers have stored the record.
 func (r *Resource) Remember(ctx context.Context, next control.Restore) error {
 	if err := r.look(); err != nil {
 		return err
 	}
-	isBeginning := next.IsUnfinished()
 	for _, d := range r.now.Devices { // A socket takes further clients, and the check of the state has taken its time.
 		if isNew := next.Has(int(d.Volume)) && !r.last.Has(int(d.Volume)); isNew && hasOtherClients(d) {
 			return fmt.Errorf("volume %d of %s has come into use by one of these: %s. Stop that first", d.Volume, r.name, d.Facts.Clients)
@@ -205,38 +237,61 @@ func (r *Resource) Remember(ctx context.Context, next control.Restore) error {
 	if err != nil {
 		return err
 	}
-	return r.awaitStored(ctx, isBeginning)
+	isWithdrawal := r.hasFailed && !next.IsUnfinished()
+	r.hasFailed = false
+	if isWithdrawal { // Nothing has been overwritten, and to wait for the node that has failed would tell nothing new.
+		err = r.look()
+		if err == nil {
+			r.last = r.now.Restore().Restore
+		}
+		return err
+	}
+	fault, err := r.awaitStored(ctx)
+	switch silent := r.now.Restore().Silent; {
+	case err != nil:
+		return err
+	case fault != nil && next.IsUnfinished():
+		r.hasFailed = true
+		return fault
+	case fault != nil: // A node that has missed the end is on the safe side, and stores it as soon as it can.
+		r.warn("After a reboot a node may still count the restore as unfinished, because %v.", fault)
+	case next.IsUnfinished() && len(silent) > 0:
+		r.warn("Kernel DRBD would not remember an unfinished restore. Let no backup run meanwhile on: %s.", strings.Join(silent, ", "))
+	}
+	return nil
 }
 
-// awaitStored fails only for a beginning. A node that has missed the end is on the safe side, and hears of it later.
-func (r *Resource) awaitStored(ctx context.Context, isBeginning bool) error {
+// awaitStored returns when each node has stored the record or has failed to. fault tells of the first that has failed.
+func (r *Resource) awaitStored(ctx context.Context) (fault, err error) {
 	for began := time.Now(); ; time.Sleep(10 * time.Millisecond) {
 		if err := r.look(); err != nil {
-			return err
+			return nil, err
 		}
-		f, waited := r.now.Restore(), time.Since(began)
+		f := r.now.Restore()
 		r.last = f.Restore
-		var trouble error
-		switch isLate := waited > answerPatience; {
+		isPending := !f.IsStored && f.StoreError == "" || slices.ContainsFunc(f.Awaited, func(peer string) bool { return f.PeerErrors[peer] == "" })
+		switch {
 		case ctx.Err() != nil:
-			return context.Cause(ctx)
-		case f.StoreError != "":
-			trouble = fmt.Errorf("the daemon cannot store its record of the restore: %s. Mend that file system", f.StoreError)
-		case isLate && !f.IsStored:
-			trouble = fmt.Errorf("the daemon has not stored its record of the restore within %v. Check the file system of /var/lib/urbd", answerPatience)
-		case isLate && len(f.Awaited) > 0:
-			trouble = fmt.Errorf("%s has not stored its record of the restore within %v. Check it with 'urbdadm health', or disconnect it", f.Awaited[0], answerPatience)
-		case !f.IsStored || len(f.Awaited) > 0 || isBeginning && len(f.Silent) > 0 && waited < greetingPatience:
-			continue
-		case isBeginning && len(f.Silent) > 0:
-			r.warn("Kernel DRBD would not remember an unfinished restore. Let no backup run meanwhile on: %s.", strings.Join(f.Silent, ", "))
+			return nil, context.Cause(ctx)
+		case !isPending || time.Since(began) > answerPatience:
+			return whyNotStored(f), nil
 		}
-		if trouble != nil && !isBeginning {
-			r.warn("The restore is over, but %v.", trouble)
-			return nil
-		}
-		return trouble
 	}
+}
+
+// whyNotStored returns nil if this node and its peers have stored the record.
+func whyNotStored(f control.RestoreFacts) error {
+	switch {
+	case f.StoreError != "":
+		return fmt.Errorf("this node cannot store its record of the restore: %s. %s", f.StoreError, repairFolder)
+	case !f.IsStored:
+		return fmt.Errorf("this node has not stored its record of the restore within %v. Check the file system of /var/lib/urbd", answerPatience)
+	case len(f.Awaited) == 0:
+		return nil
+	case f.PeerErrors[f.Awaited[0]] != "":
+		return fmt.Errorf("%s cannot store its record of the restore: %s. %s", f.Awaited[0], f.PeerErrors[f.Awaited[0]], repairPeer)
+	}
+	return fmt.Errorf("%s has not stored its record of the restore within %v. Check it with 'urbdadm health', or disconnect it", f.Awaited[0], answerPatience)
 }
 
 func (r *Resource) warn(format string, args ...any) {

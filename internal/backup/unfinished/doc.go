@@ -6,7 +6,7 @@
 //
 // The record of a resource is a control.Restore, and the version with the highest turn counts. These are the rules:
 //
-//  1. The command writes nothing before its own node has stored the beginning, and each connected peer has answered it.
+//  1. The command writes nothing before its own node and each connected peer have stored the beginning.
 //  2. A node takes a beginning from any peer at once. It takes an end only if its own data cannot be those of the middle:
 //     a node that was cut off meanwhile has to catch up first.
 //  3. The record belongs to the data. The file counts only for the disks that it names, and a node forgets what it knows

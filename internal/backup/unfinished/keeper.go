@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -39,6 +40,7 @@ type Peer struct {
 	Name string
 	// Vouches says that this node cannot go on with older data than the peer has.
 	Vouches bool
+	IsDeaf  bool // The peer takes no notes, as kernel DRBD does not.
 }
 
 // Note is what a keeper tells a peer.
@@ -46,6 +48,8 @@ type Note struct {
 	Restore control.Restore `json:"restore"`
 	Heard   int64           `json:"heard,omitempty"`    // The turn of the receiver's last note. The sender has stored what follows from it.
 	IsHello bool            `json:"is-hello,omitempty"` // The sender has just met the receiver, and asks for a note.
+	// StoreError says why the sender has failed to store Restore. Heard is 0 then.
+	StoreError string `json:"store-error,omitempty"`
 }
 
 const (
@@ -114,6 +118,11 @@ func newer(a, b control.Restore) control.Restore {
 	return a
 }
 
+// isSameVersion compares all that newer goes by.
+func isSameVersion(a, b control.Restore) bool {
+	return a.Turn == b.Turn && slices.Equal(a.Volumes, b.Volumes) && a.State == b.State
+}
+
 // Current returns the record of the data on these disks. A file system that hangs stops no volume, so after loadPatience
 // the answer does without the file.
 func (k *Keeper) Current(stamps gossip.Stamps) control.Restore {
@@ -146,17 +155,21 @@ func (k *Keeper) unshelve(stamps gossip.Stamps) {
 
 // Facts returns the record, and how far it has spread.
 func (k *Keeper) Facts(view View) control.RestoreFacts {
-	f := control.RestoreFacts{Restore: k.Current(view.Stamps)}
+	f := control.RestoreFacts{Restore: k.Current(view.Stamps), PeerErrors: map[string]string{}}
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if f.IsStored = k.storedTurn == f.Turn; f.IsStored && k.storeError != nil {
 		f.IsStored, f.StoreError = false, fmt.Sprintf("%.400v", k.storeError)
 	}
 	for _, p := range view.Peers {
-		if n, hasSpoken := k.told[p.Node]; !hasSpoken {
+		n := k.told[p.Node]
+		if p.IsDeaf {
 			f.Silent = append(f.Silent, p.Name)
 		} else if n.Heard < f.Turn {
 			f.Awaited = append(f.Awaited, p.Name)
+		}
+		if n.StoreError != "" && n.Restore.Turn >= f.Turn {
+			f.PeerErrors[p.Name] = fmt.Sprintf("%.60s", n.StoreError)
 		}
 	}
 	return f
@@ -231,8 +244,23 @@ func (k *Keeper) step(ctx context.Context) {
 	k.storedTurn, k.storeError = known.Turn, err
 	k.mu.Unlock()
 	for _, p := range view.Peers {
-		k.Tell(ctx, p.Node, Note{Restore: known, Heard: told[p.Node].Restore.Turn}.unlessSent)
+		answer := Note{Restore: known}
+		if err == nil {
+			answer.Heard = told[p.Node].Restore.Turn
+		} else {
+			answer.StoreError = briefly(err)
+		}
+		k.Tell(ctx, p.Node, answer.unlessSent)
 	}
+}
+
+// briefly returns the cause of a failed write. A note has no room for a path beside the longest record.
+func briefly(err error) string {
+	errno, isErrno := errors.AsType[syscall.Errno](err)
+	if !isErrno {
+		return "its log has the cause"
+	}
+	return errno.Error()
 }
 
 // merge applies the rules 2 to 4.
@@ -259,7 +287,7 @@ func (k *Keeper) store(ctx context.Context, view View, known control.Restore) er
 	k.mu.Lock()
 	isFileNeeded := k.shelved != nil && known.Turn == 0 // Its disks may yet be attached.
 	k.mu.Unlock()
-	isSame := k.file.Restore.Turn == known.Turn && (known.Turn == 0 || maps.Equal(k.file.Stamps, view.Stamps))
+	isSame := isSameVersion(k.file.Restore, known) && (known.Turn == 0 || maps.Equal(k.file.Stamps, view.Stamps))
 	if !k.stores || len(view.Stamps) == 0 || known.Doubt != "" || isFileNeeded || isSame {
 		return nil
 	}
@@ -279,7 +307,7 @@ func (k *Keeper) store(ctx context.Context, view View, known control.Restore) er
 func (n Note) unlessSent(sent **Note, isHello bool) []Note {
 	last := *sent
 	*sent, n.IsHello = &n, isHello
-	if last != nil && last.Heard == n.Heard && last.Restore.Turn == n.Restore.Turn && slices.Equal(last.Restore.Volumes, n.Restore.Volumes) {
+	if last != nil && last.Heard == n.Heard && last.StoreError == n.StoreError && isSameVersion(last.Restore, n.Restore) {
 		return nil
 	}
 	return []Note{n}
