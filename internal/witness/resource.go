@@ -32,6 +32,8 @@ type resource struct {
 	weight   int          // What it counts against the limit of its site.
 	voter    *voter       // It is nil until a server comes, and after a crash.
 	isClosed bool
+	// isUnstored says that the file lacks the last change of stored, so the next description writes it again.
+	isUnstored bool
 }
 
 // outlook is what calls.go may know of a resource without its lock, which may be held while the disk is slow.
@@ -229,7 +231,7 @@ func (r *resource) store(next registration, servers uint32) error {
 	}
 	old, _ := registrationFile.Encode(r.stored) // Whatever was read or written can be encoded.
 	text, err := registrationFile.Encode(next)
-	if err == nil && !bytes.Equal(text, old) {
+	if err == nil && (r.isUnstored || !bytes.Equal(text, old)) {
 		r.site.useDisk(func() { err = registrationFile.WriteBytes(r.path(), text) })
 	}
 	if err != nil && (more > 0 || !slices.Equal(next.volumes(), r.stored.volumes())) { // A full disk still takes the votes that it has.
@@ -237,6 +239,7 @@ func (r *resource) store(next registration, servers uint32) error {
 		return fmt.Errorf("%w: %w", link.ErrCannotStore, err)
 	}
 	r.weight += more
+	r.isUnstored = err != nil
 	r.adopt(next)
 	return nil
 }
