@@ -195,15 +195,23 @@ func (r *resource) changeRemovedBy(from, to string) (hasChanged bool) {
 	m.mu.Unlock()
 	if hasChanged {
 		r.hint()
-		r.spawn(func() {
-			m.storing.Lock()
-			defer m.storing.Unlock()
-			if err := removed.SetBy(r.home, r.removedBy()); err != nil {
-				r.log.Warn().EmbedObject(logbook.Shown).Err(err).Msg("a reboot would forget whether this node has been removed")
-			}
-		})
+		r.spawn(r.storeRemovedBy)
 	}
 	return hasChanged
+}
+
+// storeRemovedBy tries until the file is written, or the resource ends.
+func (r *resource) storeRemovedBy() {
+	const retryPeriod = time.Second
+	r.removal.storing.Lock()
+	defer r.removal.storing.Unlock()
+	err := removed.SetBy(r.home, r.removedBy())
+	if err != nil {
+		r.log.Warn().EmbedObject(logbook.Shown).Err(err).Msg("a reboot would forget whether this node has been removed")
+	}
+	for err != nil && r.sleep(r.life, retryPeriod) {
+		err = removed.SetBy(r.home, r.removedBy())
+	}
 }
 
 // hearOfRemoval is rule 2. It takes the error of an attempt to connect to a peer.

@@ -165,7 +165,7 @@ func (k *Keeper) followData(view View) {
 	}
 }
 
-// storeRecord writes the record if it has changed. Mere progress waits for storeEvery, unless isLast.
+// storeRecord writes the record if it has changed, or its last write has failed. Mere progress waits for storeEvery, unless isLast.
 func (k *Keeper) storeRecord(isLast bool) {
 	k.mu.Lock()
 	record := fileRecord{Version: recordVersion, Stamps: maps.Clone(k.stamps), Scrubs: k.known}
@@ -173,7 +173,7 @@ func (k *Keeper) storeRecord(isLast bool) {
 	mayStore := k.isLoaded && record.Since != 0 && !k.shelved.Stamps.Overlap(k.stamps) && (len(k.stamps) > 0 || len(k.shelved.Stamps) == 0 || record.Latest != nil)
 	k.mu.Unlock()
 	old := k.storedAs
-	isSame := maps.Equal(old.Stamps, record.Stamps) && old.Since == record.Since && old.Complete == record.Complete && old.Errand == record.Errand
+	isSame := !k.IsUnstored() && maps.Equal(old.Stamps, record.Stamps) && old.Since == record.Since && old.Complete == record.Complete && old.Errand == record.Errand
 	isProgress := isSameRun(old.Latest, record.Latest) && record.Latest.State == control.ScrubRunning && old.Latest.Saved == record.Latest.Saved
 	if !mayStore || isSame && (old.Latest == record.Latest || isProgress && !isLast && time.Since(k.storedAt) < storeEvery) {
 		return
