@@ -31,6 +31,14 @@ func (d *Device) room() unit.Sector {
 	return min(d.maxSize, d.ready.limit)
 }
 
+// unzeroedEnd returns up to where the volume would grow over what our disk holds. Beyond that the disk is or will be zeroed.
+func (d *Device) unzeroedEnd() unit.Sector {
+	if d.ready.limit == 0 {
+		return d.maxSize
+	}
+	return min(d.room(), d.ready.zeroedFrom)
+}
+
 // limitRoom stores another limit. Room is offered only when the limit is stable, because an attach after a crash would
 // otherwise zero what has been written there.
 func (d *Device) limitRoom(cmd *Command) {

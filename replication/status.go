@@ -381,6 +381,8 @@ type VolumeFacts struct {
 	// ConfirmedAt is when this Primary asked for its last lease, or 0. No other node is promoted within 0.9 seconds of it.
 	ConfirmedAt int64
 
+	UnzeroedEnd unit.Sector // A growth up to here would show what our disk holds.
+
 	Ancestors []uint64 // The bitmap UUIDs and the history of our disk. Unused entries are included.
 }
 
@@ -423,7 +425,7 @@ func (c *Core) Facts(now int64) []VolumeFacts {
 		if d.store.IsOpen() {
 			f.Room, f.Slots = d.maxSize, d.store.Slots()
 			f.WantsSums = d.store.Seal() != md.SealDeclined
-			f.Ancestors = d.ancestors()
+			f.Ancestors, f.UnzeroedEnd = d.ancestors(), d.unzeroedEnd()
 			for slot := range f.Slots {
 				if !d.store.IsSlotTaken(slot) {
 					f.FreeSlots++

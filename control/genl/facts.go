@@ -112,6 +112,8 @@ type DeviceFacts struct {
 
 	// LeftToZero is how much of the disk's new room is still being zeroed.
 	LeftToZero uint64 `nla:"80,left_to_zero,omitzero"`
+	// UnzeroedEnd is the size up to which a growth would show what the disk holds, because that room is not zeroed.
+	UnzeroedEnd uint64 `nla:"81,unzeroed_end,omitzero"`
 
 	// Unreadable has the first sector and the length of the first ranges that the disk has failed to read, and has not read
 	// since. UnreadableCount counts all such ranges.

@@ -54,6 +54,7 @@ func (r *resource) findMeta(v *volume, c *control.DiskConf, at mdfile.Place, why
 			f.Super.RoomLimit = unit.SectorsOf(sums.Start)
 		}
 	}
+	f.Super.HasSpareRoom = false // Whoever enlarges a disk wants its room to be used.
 	return lastknown.Move(f, at.Capacity)
 }
 

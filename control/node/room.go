@@ -22,8 +22,8 @@ import (
 //	the meta data and the checksums move -> the room beyond the limit is zeroed -> a higher limit is stable -> the volume grows
 //
 // Nothing below the limit is ever zeroed, so a volume that has shrunk gets its data back. A disk gets a limit when urbdadm
-// first uses it, and that is all the room it has then. Under DRBD's names it gets none, because a caller such as LINSTOR
-// prepares its disks itself, and does not wait.
+// first uses it, and that is all the room it has then, unless init or apply has given it the size of the volume. Under
+// DRBD's names it gets none, because a caller such as LINSTOR prepares its disks itself, and does not wait.
 //
 // The zeroes are written outside the resource's turn. The callers of the functions here have the turn, unless it says otherwise.
 
@@ -38,7 +38,7 @@ func (r *resource) limitRoom(v *volume, b *bind.Backing, limit unit.Sector, isZe
 	b.DropZeroing()
 	res := r.command(r.life, &replication.Command{Kind: replication.CmdLimitRoom, Vol: int(v.number), Size: limit, Zeroes: isZeroed})
 	if res.Succeeded() {
-		b.MD.Super.RoomLimit = limit
+		b.MD.Super.RoomLimit, b.MD.Super.HasSpareRoom = limit, false
 	}
 	return res
 }
@@ -174,7 +174,7 @@ func (r *resource) vacateRoom(v *volume, b *bind.Backing, k *replication.Capacit
 // attach. It returns the zeroing if that goes on. With mayWait, a quick disk offers its room from the start.
 func (r *resource) limitRoomAtAttach(v *volume, b *bind.Backing, mayWait bool) *bind.Zeroing {
 	super, room := &b.MD.Super, b.Attach.MaxSize
-	defer func() { b.Attach.Super.RoomLimit = super.RoomLimit }()
+	defer func() { b.Attach.Super.RoomLimit, b.Attach.Super.HasSpareRoom = super.RoomLimit, super.HasSpareRoom }()
 	switch {
 	case !b.CanLimitRoom() || super.RoomLimit == 0 && !v.offersSums.Load():
 		super.RoomLimit = 0
@@ -190,7 +190,7 @@ func (r *resource) limitRoomAtAttach(v *volume, b *bind.Backing, mayWait bool) *
 	if option := b.Attach.Conf.DiskSize; option != 0 {
 		end = min(end, option)
 	}
-	if end <= super.RoomLimit {
+	if end <= super.RoomLimit || super.HasSpareRoom {
 		return nil
 	}
 	z, err := r.zeroRoom(v, b, end)
@@ -255,7 +255,7 @@ func (r *resource) growOverZeroes(v *volume, size unit.Sector) genl.RetCode {
 
 // zeroRoomOfSums follows the removal of a disk's checksums, so that the volume can grow over their room by itself.
 func (r *resource) zeroRoomOfSums(v *volume, b *bind.Backing) {
-	if limit := b.MD.Super.RoomLimit; limit == 0 || b.Room() <= limit {
+	if limit := b.MD.Super.RoomLimit; limit == 0 || b.Room() <= limit || b.MD.Super.HasSpareRoom {
 		return
 	}
 	if z, err := r.zeroRoom(v, b, b.Room()); err == nil && r.awaitZeroing(z, zeroingPatience) {

@@ -118,7 +118,10 @@ func (a *agent) makeMeta(q *request) (left uint64, err error) {
 	}
 	defer a.claimed.close()
 	dev, shape := a.claimed.carrier(a.job.Slots)
-	if err := createMeta(dev, fitted(shape, q.Need), q.Stamp, q.Sums, 0); err != nil {
+	if a.getsZeroedDisks() {
+		q.Spare = spareRoom{}
+	}
+	if err := createMeta(dev, fitted(shape, q.Need), q.Stamp, q.Sums, q.Spare); err != nil {
 		return 0, fmt.Errorf("making meta data on %s: %w", dev.Name(), err)
 	}
 	s.carrier().Stamp = q.Stamp

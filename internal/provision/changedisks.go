@@ -113,7 +113,7 @@ func (a *agent) prepareDisk(q *changeRequest) error {
 	if a.getsZeroedDisks() {
 		q.ZeroesFrom = 0
 	}
-	if err := createMeta(dev, fitted(shape, q.Need), q.Stamp, q.Sums, q.ZeroesFrom); err != nil {
+	if err := createMeta(dev, fitted(shape, q.Need), q.Stamp, q.Sums, spareRoom{From: q.ZeroesFrom}); err != nil {
 		return fmt.Errorf("making meta data on %s: %w", dev.Name(), err)
 	}
 	return nil

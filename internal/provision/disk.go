@@ -156,14 +156,19 @@ func isHole(dev io.ReaderAt, at, length uint64) bool {
 	return err == io.EOF || err == nil && uint64(data) >= at+length
 }
 
+// spareRoom is the part of a new disk that the volume does not use. The daemon zeroes it before the volume may grow there.
+type spareRoom struct {
+	From   uint64 // In bytes. It is 0 if the disk has no such part, or if that is to be used as it is.
+	IsKept bool   // Its data stay until a growth needs the room.
+}
+
 // createMeta writes fresh meta data, with checksums unless sums is nil. The stamp is in their superblock, which is written last.
-// Unless zeroesFrom is 0, the daemon zeroes the disk from that byte on before the volume may grow there.
-func createMeta(dev mdfile.Device, shape md.Shape, stamp uint64, sums *sumsWish, zeroesFrom uint64) error {
+func createMeta(dev mdfile.Device, shape md.Shape, stamp uint64, sums *sumsWish, spare spareRoom) error {
 	sb, err := md.New(md.V09, shape)
 	if err != nil {
 		return err
 	}
-	sb.DeviceUUID, sb.RoomLimit = stamp, unit.SectorsOf(zeroesFrom)
+	sb.DeviceUUID, sb.RoomLimit, sb.HasSpareRoom = stamp, unit.SectorsOf(spare.From), spare.IsKept
 	place := mdfile.Place{Device: dev, Placement: shape.Placement, Capacity: shape.Capacity}
 	if sums == nil {
 		if shape.Placement == md.Internal {

@@ -1,6 +1,7 @@
 package provision
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -33,11 +34,29 @@ func (c *change) newSpaceDetails(source string) []string {
 	}
 	disks := c.keptDisks()
 	lines := []string{"All disks fill the new space with zeroes first. I/O goes on meanwhile."}
+	if bytes, holders := c.unzeroedRoom(disks); bytes > 0 {
+		lines = []string{fmt.Sprintf("Warning: the first %s of the new space were spare room on %s, and are not zeroed now. They may show old data if the volume "+
+			"has shrunk, or was made with create-md, or with --keep-data of urbd 0.6.", prose.Size(bytes), prose.List(holders, "and")),
+			"All disks fill the rest with zeroes first. I/O goes on meanwhile."}
+	}
 	if i := slices.IndexFunc(disks, func(p *participant) bool { return !p.Unmaps }); i >= 0 {
 		slow := slowZeroesText(attachedVolumes(disks[i].State)[0].Disk, disks[i].name, disks[i].Room-min(disks[i].Room, c.sizeOf(c.volumes[0])))
 		lines = append(lines, slow+" With --keep-data the volume grows at once, and shows what a disk holds there.")
 	}
 	return lines
+}
+
+// unzeroedRoom returns how much of the new space some disks offer without zeroing it, and the names of their nodes.
+func (c *change) unzeroedRoom(disks []*participant) (bytes uint64, holders []string) {
+	size := c.sizeOf(c.volumes[0])
+	for _, p := range disks {
+		facts := &p.State.Devices[0].Facts
+		end := min(cmp.Or(facts.UnzeroedEnd, facts.Room)<<9, c.room()) // A daemon of 0.6 tells only its room.
+		if end > size {
+			bytes, holders = max(bytes, end-size), append(holders, p.name)
+		}
+	}
+	return bytes, holders
 }
 
 // zeroRoom returns when the disks of some nodes have their new room ready. They work side by side.

@@ -37,6 +37,7 @@ type request struct {
 	Need   uint64     // stepMeta: the bytes that the meta data have to leave for the volume
 	Sums   *sumsWish  `json:",omitempty"` // stepMeta: nil for a disk without checksums
 	Zeroes bool       `json:",omitzero"`  // stepMeta: the disk is zeroed first. stepPromote: all disks were.
+	Spare  spareRoom  `json:",omitzero"`  // stepMeta
 
 	Start  *startRequest  `json:",omitempty"` // for the steps of a new start
 	Change *changeRequest `json:",omitempty"` // for the steps of apply and destroy

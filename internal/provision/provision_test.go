@@ -146,7 +146,7 @@ func TestExamine(t *testing.T) {
 		}
 	}
 	disk := mdtest.NewImage(size)
-	if err := createMeta(disk, shape, 77, &sumsWish{}, 0); err != nil {
+	if err := createMeta(disk, shape, 77, &sumsWish{}, spareRoom{}); err != nil {
 		t.Fatal(err)
 	}
 	if facts, err := examine(disk, size, &shape, true); err != nil || *facts != (diskFacts{Size: size, HasMeta: true, Stamp: 77}) {

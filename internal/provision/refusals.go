@@ -138,6 +138,11 @@ func (p *plan) checkSector(m *member) error {
 // usable returns the bytes that the disk of m has for data.
 func (p *plan) usable(m *member) uint64 { return p.usableAt(m, m.Disk.Size) }
 
+// offer returns how much of that the checksums leave to the volume.
+func (p *plan) offer(m *member) uint64 {
+	return cmp.Or(p.sumsOf(m).roomBeside(p.shapeAt(m.Disk.Size)), p.usable(m))
+}
+
 func (p *plan) usableAt(m *member, size uint64) uint64 {
 	if m.MetaDisk != nil {
 		return size
@@ -174,7 +179,7 @@ func (p *plan) volumeSize() uint64 {
 	size := uint64(math.MaxUint64)
 	for _, m := range p.members {
 		if m.Disk != nil {
-			size = min(size, cmp.Or(p.sumsOf(m).roomBeside(p.shapeAt(m.Disk.Size)), p.usable(m)))
+			size = min(size, p.offer(m))
 		}
 	}
 	return size

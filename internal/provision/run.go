@@ -201,7 +201,7 @@ func (p *plan) checkConfig() error {
 }
 
 func (p *plan) request(s step, m *member) request {
-	q := request{Step: s, Stamp: p.stamp(m.Name), Need: uint64(p.stored.Size), Sums: p.sumsOf(m), Zeroes: p.zeroes(m)}
+	q := request{Step: s, Stamp: p.stamp(m.Name), Need: uint64(p.stored.Size), Sums: p.sumsOf(m), Zeroes: p.zeroes(m), Spare: p.spareRoomOf(m)}
 	if q.Zeroes {
 		q.Stamp = p.zeroStamp(m.Name)
 	} else if p.prepared(m) {

@@ -31,6 +31,14 @@ func (p *plan) zeroes(m *member) bool {
 	return m.Disk != nil && p.wantsZeroes() && !p.prepared(m)
 }
 
+// spareRoomOf returns the part of a disk that init does not zero, and that the volume does not use because another disk is smaller.
+func (p *plan) spareRoomOf(m *member) spareRoom {
+	if m.Disk == nil || p.zeroes(m) || p.offer(m) <= p.volumeSize() {
+		return spareRoom{}
+	}
+	return spareRoom{From: p.volumeSize(), IsKept: m.node.Keep}
+}
+
 // endsAsZeroes reports whether all disks of a node are zero when the resource comes up.
 func (p *plan) endsAsZeroes(m *member) bool {
 	for i, same := range m.further {

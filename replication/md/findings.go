@@ -99,10 +99,10 @@ func (sb *Superblock) decodeReserved09(b []byte) {
 	}
 	switch plain, sealed := all.checksums(); be.Uint32(all[findingsBytes09:]) {
 	case plain:
-		sb.RoomLimit = all.takeRoomLimit()
+		sb.RoomLimit, sb.HasSpareRoom = all.takeRoomLimit()
 		copy(sb.Findings[:], all[:findingsBytes09])
 	case sealed:
-		sb.RoomLimit = all.takeRoomLimit()
+		sb.RoomLimit, sb.HasSpareRoom = all.takeRoomLimit()
 		sb.Seal = cmp.Or(Seal(be.Uint64(all[:])), SealDeclined)
 		copy(sb.Findings[:], all[sealBytes:findingsBytes09])
 	}
@@ -119,12 +119,12 @@ func (sb *Superblock) encodeReserved09(b []byte) {
 			findings = &noFindings
 		}
 		copy(all[sealBytes:findingsBytes09], findings[:])
-		all.putRoomLimit(sb.RoomLimit)
+		all.putRoomLimit(sb.RoomLimit, sb.HasSpareRoom)
 		_, sealed := all.checksums()
 		be.PutUint32(all[findingsBytes09:], sealed)
 	case *findings != Findings{} || sb.RoomLimit != 0:
 		copy(all[:], findings[:])
-		all.putRoomLimit(sb.RoomLimit)
+		all.putRoomLimit(sb.RoomLimit, sb.HasSpareRoom)
 		plain, _ := all.checksums()
 		be.PutUint32(all[findingsBytes09:], plain)
 	}

@@ -16,6 +16,9 @@ const (
 	roomLimitBytes  = offRoomLimitSum + 4
 )
 
+// spareRoomBit stands for Superblock.HasSpareRoom in the stored limit. To urbd 0.6 that is a limit beyond the end of the disk.
+const spareRoomBit = 1 << 62
+
 func (r *reserved09) placeOfRoomLimit() []byte {
 	return r[findingsBytes09-roomLimitBytes : findingsBytes09]
 }
@@ -26,20 +29,23 @@ func checksumOfRoomLimit(place []byte) uint32 {
 }
 
 // putRoomLimit leaves the limit out if findings have taken its place.
-func (r *reserved09) putRoomLimit(limit unit.Sector) {
+func (r *reserved09) putRoomLimit(limit unit.Sector, hasSpareRoom bool) {
 	if place := r.placeOfRoomLimit(); limit != 0 && slices.Max(place) == 0 {
+		if hasSpareRoom {
+			limit |= spareRoomBit
+		}
 		be.PutUint64(place[1:], uint64(limit))
 		be.PutUint32(place[offRoomLimitSum:], checksumOfRoomLimit(place))
 	}
 }
 
 // takeRoomLimit removes the limit and returns it. It returns 0 if there is none.
-func (r *reserved09) takeRoomLimit() unit.Sector {
+func (r *reserved09) takeRoomLimit() (limit unit.Sector, hasSpareRoom bool) {
 	place := r.placeOfRoomLimit()
 	if place[0] != 0 || be.Uint32(place[offRoomLimitSum:]) != checksumOfRoomLimit(place) {
-		return 0
+		return 0, false
 	}
-	limit := unit.Sector(be.Uint64(place[1:]))
+	stored := unit.Sector(be.Uint64(place[1:]))
 	clear(place)
-	return limit
+	return stored &^ spareRoomBit, stored&spareRoomBit != 0 && stored != spareRoomBit
 }

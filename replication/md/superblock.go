@@ -77,6 +77,9 @@ type Superblock struct {
 	// RoomLimit is the most that the disk may offer to its volume. No volume has had what lies beyond, so that is zeroed before the
 	// limit rises. It is 0 for a disk that offers all its room as it is, as in DRBD. Version 8 has no limit.
 	RoomLimit unit.Sector
+	// HasSpareRoom says that the room beyond RoomLimit was there before the volume, on a disk whose data were kept. So it is
+	// zeroed only when a growth needs it, and not at an attach.
+	HasSpareRoom bool
 
 	// LastUsedByUrbd is set by the daemon's attach. It lies in reserved fields, so an attach by kernel DRBD clears it.
 	LastUsedByUrbd bool

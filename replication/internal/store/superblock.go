@@ -31,7 +31,7 @@ func (s *Store) ChangeSeal(to md.Seal, then func(ok bool)) {
 // ChangeRoomLimit has the superblock written with another md.Superblock.RoomLimit, and calls then when that is stable or
 // has failed.
 func (s *Store) ChangeRoomLimit(to unit.Sector, then func(ok bool)) {
-	s.super.RoomLimit = to
+	s.super.RoomLimit, s.super.HasSpareRoom = to, false
 	s.Sync(then)
 }
 
