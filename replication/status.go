@@ -383,7 +383,8 @@ type VolumeFacts struct {
 
 	UnzeroedEnd unit.Sector // A growth up to here would show what our disk holds.
 
-	Ancestors []uint64 // The bitmap UUIDs and the history of our disk. Unused entries are included.
+	History   [md.HistoryUUIDs]uint64 // All of the history that the superblock has.
+	Ancestors []uint64                // The bitmap UUIDs and the history of our disk. Unused entries are included.
 }
 
 // Votes are the state of a volume's quorum. All fields are zero if the resource needs no quorum.
@@ -425,7 +426,7 @@ func (c *Core) Facts(now int64) []VolumeFacts {
 		if d.store.IsOpen() {
 			f.Room, f.Slots = d.maxSize, d.store.Slots()
 			f.WantsSums = d.store.Seal() != md.SealDeclined
-			f.Ancestors, f.UnzeroedEnd = d.ancestors(), d.unzeroedEnd()
+			f.History, f.Ancestors, f.UnzeroedEnd = d.store.Table().History, d.ancestors(), d.unzeroedEnd()
 			for slot := range f.Slots {
 				if !d.store.IsSlotTaken(slot) {
 					f.FreeSlots++

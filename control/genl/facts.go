@@ -115,6 +115,9 @@ type DeviceFacts struct {
 	// UnzeroedEnd is the size up to which a growth would show what the disk holds, because that room is not zeroed.
 	UnzeroedEnd uint64 `nla:"81,unzeroed_end,omitzero"`
 
+	// History has all earlier generations that the disk has stored. The statistics have only the newest two.
+	History [HistoryUUIDs]uint64 `nla:"82,history,omitzero"`
+
 	// Unreadable has the first sector and the length of the first ranges that the disk has failed to read, and has not read
 	// since. UnreadableCount counts all such ranges.
 	Unreadable      [32]uint64 `nla:"19,unreadable,omitzero"`

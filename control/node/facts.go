@@ -141,7 +141,7 @@ func addVolumeFacts(r *control.Resource, v *engine.ExaminedVolume) {
 		return // The volume is being added or removed.
 	}
 	d.Facts = genl.DeviceFacts{RequestWaitsMs: milliseconds(v.RequestWaits), DiskWaitsMs: milliseconds(v.DiskWaits),
-		WantsSums: v.WantsSums, Room: uint64(v.Room), UnzeroedEnd: uint64(v.UnzeroedEnd), Slots: uint32(v.Slots), FreeSlots: uint32(v.FreeSlots),
+		WantsSums: v.WantsSums, Room: uint64(v.Room), UnzeroedEnd: uint64(v.UnzeroedEnd), History: v.History, Slots: uint32(v.Slots), FreeSlots: uint32(v.FreeSlots),
 		VotesPresent: uint32(v.Votes.Present), Votes: uint32(v.Votes.All),
 		OthersSurviveLoss: v.Votes.OthersSurviveLoss, OthersSurviveDown: v.Votes.OthersSurviveDown, Replaced: v.Replaced,
 		FormerPeers: v.Former.Nodes, FormerPeersDispensable: v.Former.Dispensable, WritesLost: v.WritesLost,

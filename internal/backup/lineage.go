@@ -1,12 +1,15 @@
 package backup
 
 import (
+	"slices"
+
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/view"
 )
 
-// LineageOf returns what a daemon tells of the generations of a volume, without a view.
+// LineageOf returns what a daemon tells of the generations of a volume, without a view. It has to know all that a view
+// knows, or a node would disown a state that it can build on.
 func LineageOf(r *control.Resource, d *control.Device) view.Lineage {
 	if d.Info.DiskState == genl.Diskless {
 		return view.LineageOf(d.Stats.ExposedDataUUID, nil)
@@ -19,5 +22,5 @@ func LineageOf(r *control.Resource, d *control.Device) view.Lineage {
 			}
 		}
 	}
-	return view.LineageOf(d.Stats.CurrentUUID, append(ancestors, d.Stats.HistoryUUIDs[:]...))
+	return view.LineageOf(d.Stats.CurrentUUID, slices.Concat(ancestors, d.Stats.HistoryUUIDs[:], d.Facts.History[:]))
 }
