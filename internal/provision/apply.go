@@ -29,6 +29,7 @@ type change struct {
 	addsDemand bool  // A file gets 'require-encryption yes'.
 
 	redundancyNote string       // What the plan says of quorum-minimum-redundancy.
+	serviceNotes   []string     // What the plan says of the service on the nodes that get it.
 	blocker        *participant // By the plan, its kernel cannot grow the volume as it is used. It may be nil.
 }
 
@@ -90,7 +91,10 @@ func (c *change) makePlan() (err error) {
 		return err
 	}
 	c.planGrowth()
-	return c.makeTexts()
+	if err := c.makeTexts(); err != nil {
+		return err
+	}
+	return c.checkServiceOnNodes()
 }
 
 // checkPlanHolds plans again, because the question may have waited for hours.
@@ -109,8 +113,11 @@ func (c *change) checkPlanHolds() error {
 	if err == nil && !slices.EqualFunc(stages, c.stages, isSame) {
 		return fmt.Errorf("the state of %s has changed since the plan was shown. Repeat the command", c.resource)
 	}
+	if err != nil {
+		return err
+	}
 	c.stages = stages
-	return err
+	return c.checkServiceOnNodes()
 }
 
 func (c *change) carryOut() error {

@@ -50,6 +50,9 @@ func (c *change) show() {
 	}
 	if c.hasService() {
 		fmt.Fprintln(c.out, "The service stays where it is. New nodes get it before a node is removed, and need its units if they have a disk.")
+		for _, note := range c.serviceNotes {
+			fmt.Fprintf(c.out, "  %s\n", note)
+		}
 	}
 	c.showAcceptances()
 	c.showWitness()

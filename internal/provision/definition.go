@@ -21,6 +21,7 @@ type definition struct {
 	Quorum, Redundancy forecast.Rule
 	SetsQuorum         bool   // The option quorum is written, perhaps as "off".
 	EndsRecord         string // It names an option that allows no record, if there is one.
+	TwoPrimaries       bool   `json:",omitzero"` // A connection allows two Primaries.
 	SetsEncryption     bool   // A connection has the option tls or require-encryption written.
 	Demands            bool   // A connection has 'require-encryption yes'.
 	Options            string // All options outside of the hosts, as a dump.
@@ -94,6 +95,8 @@ func define(conf *config.Resources, name string) (*definition, error) {
 		_, setsTLS := c.Net.Get(config.Find(config.SectionNet, "tls"))
 		demand, setsDemand := c.Net.Get(config.Find(config.SectionNet, "require-encryption"))
 		d.SetsEncryption, d.Demands = d.SetsEncryption || setsTLS || setsDemand, d.Demands || demand == "yes"
+		twoPrimaries, _ := c.Net.Get(config.Find(config.SectionNet, "allow-two-primaries"))
+		d.TwoPrimaries = d.TwoPrimaries || twoPrimaries == "yes"
 		if protocol, _ := c.Net.Get(config.Find(config.SectionNet, "protocol")); !strings.EqualFold(cmp.Or(protocol, "C"), "C") {
 			d.EndsRecord = "protocol " + protocol
 		}

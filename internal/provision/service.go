@@ -38,12 +38,48 @@ func (c *change) checkService() error {
 	return nil
 }
 
+// whatBarsService names an option with which no promoter starts the service, or returns "".
+func (d *definition) whatBarsService() string {
+	switch {
+	case len(d.Hosts) == 1:
+		return ""
+	case d.TwoPrimaries:
+		return "allow-two-primaries"
+	}
+	return d.EndsRecord
+}
+
+// checkServiceOnNodes has the nodes that stay or join look whether they could run the service.
+func (c *change) checkServiceOnNodes() (err error) {
+	if !c.hasService() {
+		return nil
+	}
+	c.serviceNotes, err = c.serviceJob(c.stages[len(c.stages)-1].Layout).CheckSpread(c.plannedVolumes())
+	if err != nil {
+		return fmt.Errorf("not all nodes could run the service of %s:\n%w", c.resource, err)
+	}
+	return nil
+}
+
+// plannedVolumes returns the wanted volumes of each node, by the name under which ssh reaches it.
+func (c *change) plannedVolumes() map[string][]service.PlannedVolume {
+	all := map[string][]service.PlannedVolume{}
+	for _, p := range c.reached() {
+		if wanted := c.targets[p.name].wanted; wanted != nil {
+			for _, v := range wanted.Volumes {
+				all[p.session.Host] = append(all[p.session.Host], service.PlannedVolume{Number: uint32(v.Number), Minor: uint32(v.Minor), HasDisk: v.Disk != ""})
+			}
+		}
+	}
+	return all
+}
+
 // spreadService gives the service to those nodes of a layout that are new, or have got or lost their disks.
 func (c *change) spreadService(layout reshape.Layout) error {
 	if !c.hasService() {
 		return nil
 	}
-	return c.serviceJob(layout).Spread()
+	return c.serviceJob(layout).Spread(c.plannedVolumes())
 }
 
 func (c *change) serviceJob(layout reshape.Layout) *service.Job {

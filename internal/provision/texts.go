@@ -193,6 +193,8 @@ func (c *change) checkFinalTexts() error {
 			return fmt.Errorf("%s would inherit other options for %s than %s does. Give it the same section 'common' first; 'urbdadm dump' shows it on each node", p.name, c.resource, c.lead.name)
 		case c.cluster.HasRecord && d.EndsRecord != "":
 			return fmt.Errorf("%s would get %s, which ends the record and with it the promise 'urbd'. Correct the file. If you mean that, put it on each node by hand, and run 'urbdadm adjust %s' there", p.name, d.EndsRecord, c.resource)
+		case c.hasService() && d.whatBarsService() != "":
+			return fmt.Errorf("%s would have %s, and with that the service of %s cannot run. Correct the file, or run 'urbdadm service %[3]s remove' first", p.name, d.whatBarsService(), c.resource)
 		}
 	}
 	return nil

@@ -43,6 +43,7 @@ type request struct {
 	Step     step
 	Resource string
 	Service  *servicefile.Service
+	Planned  []PlannedVolume `json:",omitempty"`
 	Mode     servicefile.Mode
 	Why      string // for stepAttract and stepRepel, as in servicefile.Move
 	Units    []string
@@ -91,7 +92,11 @@ func (s *state) do(q *request, setup string) (err error) {
 	switch q.Step {
 	case stepLook:
 	case stepCheck:
-		err = s.check(ctx, name, q.Service)
+		if len(q.Planned) > 0 {
+			err = s.checkPlanned(ctx, name, q.Service, q.Planned)
+		} else {
+			err = s.check(ctx, name, q.Service)
+		}
 	case stepInstall:
 		err = install(ctx, name, q.Service)
 	case stepMode:

@@ -48,10 +48,14 @@ func (j *Job) incomplete(err error) error {
 	return fmt.Errorf("%w\nThe service of %s is not as you want it yet. Remove the cause and repeat the same command", err, j.Resource)
 }
 
-func check(nodes []*node, want *servicefile.Service) error {
+// check has each node look whether it could run a service.
+func check(nodes []*node, want *servicefile.Service) error { return checkWith(nodes, want, nil) }
+
+// checkWith is check for nodes that are going to have the planned volumes.
+func checkWith(nodes []*node, want *servicefile.Service, planned map[string][]PlannedVolume) error {
 	var refusals []error
 	for _, n := range nodes {
-		if err := n.ask(request{Step: stepCheck, Service: want}); err != nil {
+		if err := n.ask(request{Step: stepCheck, Service: want, Planned: planned[n.name]}); err != nil {
 			return err
 		}
 		for _, text := range n.Refusals {
@@ -230,34 +234,6 @@ func (j *Job) SetMode(mode servicefile.Mode) error {
 		fmt.Fprintf(j.Out, "The service of %s is stopped.\n", j.Resource)
 	}
 	fmt.Fprintf(j.Out, "'urbdadm service %s resume' ends that.\n", j.Resource)
-	return nil
-}
-
-// Spread gives the service to the nodes that lack it, or lack systemd's files for it. It stays where it is.
-func (j *Job) Spread() error {
-	defer j.close()
-	for _, host := range j.Hosts {
-		if _, err := j.reach(host); err != nil {
-			return err
-		}
-	}
-	s := j.service()
-	if s == nil {
-		return nil
-	}
-	others := slices.DeleteFunc(slices.Clone(j.nodes), func(n *node) bool { return n.IsHere || n.IsPrimary && n.HasFile })
-	if err := check(others, s); err != nil {
-		return err
-	}
-	for _, n := range others {
-		isNew := !n.HasFile
-		if err := n.askAndAwaitMode(request{Step: stepInstall, Service: s}); err != nil {
-			return err
-		}
-		if isNew {
-			fmt.Fprintf(j.Out, "%s has got the service.\n", n.name)
-		}
-	}
 	return nil
 }
 

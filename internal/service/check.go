@@ -32,6 +32,11 @@ func (s *state) check(ctx context.Context, name string, want *servicefile.Servic
 	if why := promoter.Unfit(r); why != "" {
 		return fmt.Errorf("%s", why)
 	}
+	return s.checkNode(ctx, r, want)
+}
+
+func (s *state) checkNode(ctx context.Context, r *control.Resource, want *servicefile.Service) error {
+	name := r.Name
 	if !systemd.IsRunning() {
 		return errors.New("this node does not run systemd, which a service needs. Use a cluster manager instead")
 	}

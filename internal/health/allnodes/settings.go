@@ -131,6 +131,15 @@ func differingSettings(resource string, nodes []string, answers map[string]answe
 	for _, node := range f.Nodes {
 		commands = append(commands, health.Adm(node, "adjust", resource))
 	}
-	f.Advise("Make the configuration the same on all nodes.", commands...)
+	const ofService = "Give all nodes the same service. 'resume' does that, and first names what a node lacks for it, such as a unit."
+	switch {
+	case areEqual(valuesOf(resource, ServiceName, answers)):
+		f.Advise("Make the configuration the same on all nodes.", commands...)
+	case len(reasons) == 1:
+		f.Doing, f.Risk = "Each promoter goes by its own file.", "A node may not take the service over, or may start another one."
+		f.Advise(ofService, health.Adm(f.Nodes[0], "service", resource, "resume"))
+	default:
+		f.Advise("Make the configuration the same on all nodes. "+ofService, append(commands, health.Adm(f.Nodes[0], "service", resource, "resume"))...)
+	}
 	return f, len(reasons) > 0
 }
