@@ -66,6 +66,8 @@ const (
 
 	BackupFails Kind = "backup-fails"
 	BackupOld   Kind = "backup-old"
+	BackupOff   Kind = "backup-off"
+	MessagesOff Kind = "messages-off"
 
 	RestoreUnfinished Kind = "restore-unfinished"
 	RemovedNode       Kind = "removed-node"

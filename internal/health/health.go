@@ -112,6 +112,8 @@ type Context struct {
 	DamagedSnapshots []string
 	// Repositories has what this node has last found wrong with each repository of the resource, by its place.
 	Repositories map[string]farcopy.Findings
+	// NewStart is what "init --from" has left off.
+	NewStart NewStart
 	// Rescued is what the resyncs after crashes have saved on this node, the newest first.
 	Rescued []rescued.Summary
 }
@@ -160,6 +162,7 @@ func Judge(r *control.Resource, in Context) Report {
 	j.configuration()
 	j.promoter()
 	j.backup()
+	j.newStart()
 	j.damagedFiles()
 	j.logged()
 	j.removedNodes()

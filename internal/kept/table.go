@@ -61,6 +61,13 @@ var (
 	Renaming     = add(Row{Root: VarLib, Pattern: "renames/NAME"}) // It is a link to the new name. See rule 2.
 )
 
+// "init --from" leaves these empty files. While one is there, health asks for a repeated backup or for messages, unless the
+// node has them. The command that turns either off removes its file.
+var (
+	BackupDue   = add(Row{Root: VarLib, Pattern: "new-start/NAME.backup", AtRename: Follows, AtEnd: Removed})
+	MessagesDue = add(Row{Root: VarLib, Pattern: "new-start/NAME.messages", AtRename: Follows, AtEnd: Removed})
+)
+
 // These files set a resource up. The file of its configuration is the administrator's, who may call it anything.
 var (
 	Service = add(Row{Root: Etc, Pattern: "NAME.service.json", AtRename: Blocks,

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/internal/atomicfile"
+	"github.com/urbd/urbd/internal/folders"
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/notify/notifyfile"
 	"github.com/urbd/urbd/internal/notify/teller"
 	"github.com/urbd/urbd/internal/pause"
@@ -160,6 +162,11 @@ func remove(ctx context.Context) error {
 	}
 	if has, _ := hasUnit(ctx); has { // stop has just had an answer.
 		if err := systemd.Disable(ctx, notifyfile.Unit); err != nil {
+			return err
+		}
+	}
+	for _, due := range kept.MessagesDue.Find(folders.VarLib, "") {
+		if err := atomicfile.Remove(due.Path); err != nil {
 			return err
 		}
 	}

@@ -10,8 +10,11 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/backup/folder"
 	"github.com/urbd/urbd/internal/backup/restore"
+	"github.com/urbd/urbd/internal/folders"
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
@@ -31,9 +34,10 @@ type startRequest struct {
 	Needs   map[int]uint64       `json:",omitempty"` // stepRoom: the bytes of each volume
 
 	// stepRestore has at most one of these.
-	Remember *control.Restore `json:",omitempty"`
-	Open     []folder.Volume  `json:",omitempty"`
-	Write    *writeRequest    `json:",omitempty"`
+	Remember   *control.Restore `json:",omitempty"`
+	Open       []folder.Volume  `json:",omitempty"`
+	Write      *writeRequest    `json:",omitempty"`
+	NotesStart bool             `json:",omitzero"` // The node notes that it has neither a backup nor messages yet.
 }
 
 type writeRequest struct {
@@ -173,6 +177,9 @@ func (a *agent) restore(q *startRequest, r *startReply) (err error) {
 		err = a.restored.Remember(ctx, *q.Remember)
 	case q.Open != nil:
 		a.targets, err = a.restored.Open(ctx, q.Open)
+	case q.NotesStart:
+		err = errors.Join(atomicfile.Publish(kept.BackupDue.Path(folders.VarLib, a.job.Resource), nil),
+			atomicfile.Publish(kept.MessagesDue.Path(folders.VarLib, a.job.Resource), nil))
 	case q.Write != nil:
 		err = a.write(q.Write)
 	default:

@@ -213,6 +213,9 @@ func (p *plan) showWhatIsOff(w io.Writer) {
 			fmt.Fprintln(w, "Add --password-file and --env-file to it, as you did here.")
 		}
 	}
+	if !slices.ContainsFunc(p.members, func(m *member) bool { return m.HasMessages }) {
+		fmt.Fprintln(w, "The messages stay off, because a state does not have their settings. 'urbdadm notify' sets them up.")
+	}
 }
 
 // printable spells out the characters with which a text from a backup could hide a part of itself on a terminal.
@@ -255,6 +258,9 @@ func (p *plan) finishStart(std Streams) error {
 		return nil
 	}
 	for _, m := range p.members {
+		if _, err := m.ask(request{Step: stepRestore, Start: &startRequest{NotesStart: true}}); err != nil {
+			return err
+		}
 		if s.setup.Service != nil && s.whyNotAService == "" {
 			if _, err := m.ask(request{Step: stepService, Start: &startRequest{Service: s.usableService()}}); err != nil {
 				return err

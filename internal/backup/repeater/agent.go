@@ -10,10 +10,13 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/backup"
 	"github.com/urbd/urbd/internal/backup/farcopy"
 	"github.com/urbd/urbd/internal/backup/folder"
 	"github.com/urbd/urbd/internal/backup/restic"
+	"github.com/urbd/urbd/internal/folders"
+	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/proc/systemd"
 	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/internal/remote"
@@ -212,6 +215,11 @@ func (q *request) install(ctx context.Context) error {
 
 // RemoveHere ends the repeated backup of a resource on this node, if it has one. The folder stays as it is.
 func RemoveHere(resource string) error {
+	for _, due := range kept.BackupDue.Find(folders.VarLib, resource) {
+		if err := atomicfile.Remove(due.Path); err != nil {
+			return err
+		}
+	}
 	if farcopy.Look(resource) == nil {
 		return nil
 	}

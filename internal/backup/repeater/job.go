@@ -187,7 +187,10 @@ func (j *Job) Remove() error {
 	}
 	if !slices.ContainsFunc(j.nodes, func(n *node) bool { return n.Schedule != nil }) {
 		fmt.Fprintf(j.Out, "No backup of %s is repeated.\n", j.Resource)
-		return nil
+		if j.DryRun {
+			return nil
+		}
+		return j.removeOnAll() // After "init --from", health asks for a backup until it is turned off.
 	}
 	fmt.Fprintf(j.Out, "Plan to end the repeated backup of %s:\n", j.Resource)
 	for _, n := range j.nodes {
@@ -202,11 +205,18 @@ func (j *Job) Remove() error {
 	if err := remote.Confirm(j.Yes, j.In, j.Out); err != nil {
 		return err
 	}
+	if err := j.removeOnAll(); err != nil {
+		return err
+	}
+	fmt.Fprintf(j.Out, "\nThe backup of %s is no longer repeated.\n", j.Resource)
+	return nil
+}
+
+func (j *Job) removeOnAll() error {
 	for _, n := range j.nodes {
 		if err := j.ask(n, request{Step: stepRemove}); err != nil {
 			return j.unfinished(err)
 		}
 	}
-	fmt.Fprintf(j.Out, "\nThe backup of %s is no longer repeated.\n", j.Resource)
 	return nil
 }

@@ -3,6 +3,7 @@ package verbs
 import (
 	"fmt"
 	"maps"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -11,7 +12,9 @@ import (
 	"github.com/urbd/urbd/internal/backup"
 	"github.com/urbd/urbd/internal/backup/farcopy"
 	"github.com/urbd/urbd/internal/folders"
+	"github.com/urbd/urbd/internal/health"
 	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/notify/notifyfile"
 	"github.com/urbd/urbd/internal/ondisk/knowndisks"
 	"github.com/urbd/urbd/internal/ondisk/lasthandlers"
 	"github.com/urbd/urbd/internal/ondisk/lastknown"
@@ -40,6 +43,7 @@ type filesOfResource struct {
 
 	snapshots    []string // Those that were seen damaged.
 	repositories map[string]farcopy.Findings
+	newStart     health.NewStart
 }
 
 // checks reads the file of each row that the daemon or a unit would read later. Votes are read with their sightings. The
@@ -77,6 +81,7 @@ func storedFiles(resources []control.Resource) map[string]filesOfResource {
 				of.snapshots = home.Damaged
 			}
 			of.repositories, _ = farcopy.ReadFindings(resources[i].Name) // So is this one.
+			of.newStart = newStartOf(resources[i].Name)
 			found <- of
 		}
 	}()
@@ -109,6 +114,14 @@ func refreshInventories(resources []control.Resource) {
 	case <-done:
 	case <-time.After(timeout):
 	}
+}
+
+func newStartOf(resource string) health.NewStart {
+	isDue := func(row *kept.Row) bool {
+		_, err := os.Stat(row.Path(folders.VarLib, resource))
+		return err == nil
+	}
+	return health.NewStart{LacksBackup: isDue(kept.BackupDue) && farcopy.Look(resource) == nil, LacksMessages: isDue(kept.MessagesDue) && !notifyfile.Exists()}
 }
 
 // refusals reads those of the files that a running resource would use.

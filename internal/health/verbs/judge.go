@@ -85,6 +85,7 @@ func (c command) judgeResources(names []string, salt string) health.NodeReport {
 			IsPromiseConfigured: func(string) bool { return configuresPromise(t) }}
 		in.DamagedFiles, in.Rescued, in.DamagedSnapshots = files[r.Name].damaged, files[r.Name].rescued, files[r.Name].snapshots
 		in.Repositories = files[r.Name].repositories
+		in.NewStart = files[r.Name].newStart
 		if in.Service != nil {
 			in.Service.IsStarting = j.starting["urbd-promoter@"+r.Name+".service"]
 		}

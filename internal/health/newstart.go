@@ -1,0 +1,24 @@
+package health
+
+// This file judges what "urbdadm init --from" has left off.
+
+// NewStart says what a resource that has started anew from a backup still lacks on this node. Nobody has set that up since,
+// or has said to do without it.
+type NewStart struct {
+	LacksBackup, LacksMessages bool
+}
+
+func (j *judge) newStart() {
+	const began = "The resource has started anew from a backup, and "
+	if j.NewStart.LacksBackup {
+		f := Finding{Kind: BackupOff, Level: Warning, Reason: began + "its repeated backup is off.", Doing: doingNothing, Risk: "What is written here is in no backup."}
+		f.Advise("Start it with 'urbdadm backup " + j.r.Name + " PLACE --every PERIOD'. 'urbdadm backup " + j.r.Name + " --every off' says that you do without it.")
+		j.add(f)
+	}
+	if j.NewStart.LacksMessages {
+		f := Finding{Kind: MessagesOff, Level: Warning, Reason: began + "the messages are off, because a backup does not have their settings.", Doing: doingNothing,
+			Risk: "Nobody is told of a fault."}
+		f.Advise("Start them with 'urbdadm notify --mail ADDRESS' or --url-file. 'urbdadm notify off' says that you do without them.")
+		j.add(f)
+	}
+}
