@@ -224,6 +224,9 @@ func (a *agent) choose(ctx context.Context, q *request, place backup.Place) (err
 // lockRollback keeps other rollbacks from this node until the agent ends. A second one would take the first one's
 // promotion for the role to go back to, and would start the service in the middle of the first one's work.
 func (a *agent) lockRollback(resource string) (err error) {
+	if err := os.MkdirAll(folders.Run, 0o755); err != nil { // The daemon may have another run directory.
+		return err
+	}
 	path := kept.RollbackLock.Path(folders.Run, resource)
 	if a.lock, err = os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600); err != nil {
 		return err
