@@ -67,13 +67,14 @@ func (r *Repository) removeStaleLocks(ctx context.Context) error {
 	return r.doOnce(ctx, &run{args: []string{"unlock"}})
 }
 
-// lockedBy returns errLocked with the holder that restic has named. Its advice works also if the holder's machine is dead, and
-// signals no process, which a plain "restic unlock" may do.
+// unlockAdvice works also if the machine of a lock is dead, and signals no process, which a plain "restic unlock" may do.
+const unlockAdvice = "If no restic is at work in the repository, 'restic unlock --remove-all' on any machine removes it at once"
+
+// lockedBy returns errLocked with the holder that restic has named.
 func lockedBy(words string) error {
 	whose := ""
 	if holder := saysHolder().FindStringSubmatch(words); holder != nil {
 		whose = fmt.Sprintf(": that of process %s on %s, made at %s", holder[1], holder[2], holder[3])
 	}
-	return fmt.Errorf("%w%s. A lock that is not renewed ends after 30 minutes. If no restic is at work in the repository, "+
-		"'restic unlock --remove-all' on any machine removes it at once", errLocked, whose)
+	return fmt.Errorf("%w%s. A lock that is not renewed ends after 30 minutes. %s", errLocked, whose, unlockAdvice)
 }

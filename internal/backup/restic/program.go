@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/jsonform"
 	"github.com/urbd/urbd/internal/pattern"
 	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/internal/proc/procfs"
@@ -59,6 +60,7 @@ func (missing) Unwrap() error { return folder.ErrNoCatalog }
 var (
 	saysPassword = pattern.Lazy(`wrong password or no key found`)
 	saysLocked   = pattern.Lazy(`repository is already locked`)
+	saysBadLock  = pattern.Lazy(`unable to create lock in backend: .*(ciphertext|invalid data)`)
 	saysHolder   = pattern.Lazy(`locked (?:exclusively )?by PID (\d+) on ([\w.-]+) .*\slock was created at ([\d-]+ [\d:]+)`)
 	saysMissing  = pattern.Lazy(`unable to open config file:.*(no such file|(file|key|bucket|name|config/>) does not exist|object doesn't exist|(Blob|Container)NotFound|\(404\))`)
 	saysFaulty   = pattern.Lazy(`repository contains errors|LoadIndex returned errors`)
@@ -110,10 +112,19 @@ func (l *lastLines) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
+// all returns the lines as text. With --json, restic 0.18 and later wrap their last error in JSON.
 func (l *lastLines) all() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return string(l.text)
+	var text strings.Builder
+	for line := range bytes.Lines(l.text) {
+		var wrapped struct{ Message string }
+		if jsonform.Unmarshal(line, &wrapped) == nil && wrapped.Message != "" {
+			line = []byte(wrapped.Message + "\n")
+		}
+		text.Write(line)
+	}
+	return text.String()
 }
 
 // gist returns the first and the last words, without the stack that restic may print.
@@ -266,6 +277,8 @@ func (c *run) explain(err error) error {
 		return ErrPassword
 	case code == exitLocked || saysLocked().MatchString(words):
 		return lockedBy(words)
+	case saysBadLock().MatchString(words):
+		return errors.New("restic cannot read a lock in the store. " + unlockAdvice)
 	case code == exitMissing || code == 1 && saysMissing().MatchString(words):
 		return errMissing
 	case code < 0:
