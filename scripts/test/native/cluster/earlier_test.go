@@ -32,7 +32,7 @@ func TestEarlierReleases(t *testing.T) {
 			t.Run("peer", func(t *testing.T) { refusedPeer(t, commit) })
 			if commit != gotool.Release02 {
 				t.Run("votes", func(t *testing.T) { storedVotes(t, versionIn(dir).daemon, thisVersion) })
-				t.Run("saved blocks", func(t *testing.T) { savedBlocks(t, versionIn(dir), thisTree, false) })
+				t.Run("saved blocks", func(t *testing.T) { savedBlocks(t, versionIn(dir), thisTree, commit == gotool.Release05) })
 			}
 			if commit == gotool.Release04 || commit == gotool.Release05 {
 				t.Run("findings", func(t *testing.T) { storedFindings(t, dir) })

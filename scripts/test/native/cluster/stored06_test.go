@@ -9,8 +9,8 @@ import (
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-// The programs of 0.6 store checksums, a snapshot, the keys of the peers and the settings of notify. This tree goes by
-// all of them after a restart. Package restic has a repository of 0.6.
+// The programs of 0.6 store checksums, a snapshot and the keys of the peers. This tree goes by all of them after a
+// restart. The packages restic and notifyfile have samples of what 0.6 stores there.
 func TestStoredBy06(t *testing.T) {
 	dir := native.Release(t, gotool.Release06)
 	released, noSSH := versionIn(dir), t.TempDir()
@@ -22,24 +22,20 @@ func TestStoredBy06(t *testing.T) {
 	mustPromoteAndWrite(t, c, 0, 0x11)
 	a.Shell(alone + released.adm + " snapshot r0 first --to " + filepath.Join(t.TempDir(), r0))
 	mustPromoteAndWrite(t, c, 0, 0x22)
-	a.Shell(alone + released.adm + " notify --program /bin/true --without beta")
 	awaitRemembered(t, c)
 	keys := a.Run("cat", nodeKey, knownPeers)
 	restartAsThisTree(c)
 
-	writeBehindDaemon(t, a, filledBlock(0x33), 0)
 	c.Each(func(n *native.Node) { n.Run("urbdadm", "up", r0) })
 	c.InSync()
 	(&rolling{Cluster: c, t: t}).promote(0)
+	writeBehindDaemon(t, a, filledBlock(0x33), 0)
 	block := make([]byte, 4096)
 	if err := onFirstBlock(c, 0, native.Read, block); err != nil || block[0] != 0x22 {
 		t.Errorf("the checksum has not caught the corrupt block: %#x, %v", block[0], err)
 	}
 	a.Shell(alone + "urbdadm rollback r0 first --yes")
 	bothDisksHold(t, c, 0x11)
-	if said := a.Shell(alone + "urbdadm notify --without beta"); !strings.Contains(said, "the program /bin/true") {
-		t.Errorf("notify says: %s", said)
-	}
 	if now := a.Run("cat", nodeKey, knownPeers); now != keys {
 		t.Errorf("the keys were\n%s\nand are\n%s", keys, now)
 	}
