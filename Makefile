@@ -49,7 +49,7 @@ RULES := 59-urbd.rules 65-urbd.rules
 DRBD := $(if $(filter 1,$(DRBD_NAMES)),$(TOOLS:urbd%=drbd%))
 
 # The manual keeps the folders of the tree, so that its links lead somewhere.
-MANUAL := README.md CHANGELOG.md ARCHITECTURE.md $(wildcard docs/*.md docs/internals/*.md)
+MANUAL := README.md CHANGELOG.md ARCHITECTURE.md CONTRIBUTING.md SECURITY.md $(wildcard docs/*.md docs/internals/*.md)
 
 # What is installed, by name, so that it can be removed.
 INSTALLED = $(addprefix $(SBINDIR)/,$(PROGRAMS)) $(addprefix $(LIBDIR)/systemd/system/,$(UNITS)) \
