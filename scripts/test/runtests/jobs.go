@@ -56,6 +56,11 @@ var jobs = []job{
 		commands:  []string{"URBD_LIFE=1 " + endlessTest + "./internal/backup/restic/e2e -restic $RESTIC"},
 	},
 	{
+		name: "restic-storm", about: "each kind of file in a repository and its cache is corrupted, and a user forgets and prunes; all that urbd calls good is restored",
+		variables: []variable{{"SECONDS", "1200"}, {"SEED", ""}, {"ONLY", ""}, {"RESTIC", "restic"}},
+		commands:  []string{storm + "URBD_STORM_ONLY=$ONLY " + endlessTest + "-run ^TestRepositoryStorm$ ./internal/backup/restic/e2e -restic $RESTIC"},
+	},
+	{
 		name: "backup-s3", about: "PostgreSQL with a backup in S3: a rollback, its undoing, and a new start; WEED is the program of SeaweedFS",
 		variables: []variable{{"WEED", "weed"}},
 		commands:  []string{endlessTest + "-run ^TestPostgresInS3$ ./internal/backup/farcopy/e2e -weed $WEED"},
