@@ -2,6 +2,7 @@ package promoter
 
 import (
 	"context"
+	"fmt"
 	"sync"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/urbd/urbd/internal/proc/program"
 	"github.com/urbd/urbd/internal/service/promoter/evict"
 	"github.com/urbd/urbd/internal/service/promoter/rules"
+	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
 // This file ends all that holds the volumes of a node which loses its role, also outside of the service's units. A virtual
@@ -20,9 +22,13 @@ const inspectionTimeout = 2 * time.Second
 // eviction is what the loop keeps for that.
 type eviction struct {
 	devices []control.Device // The volumes, as the daemon has shown them last.
-	// atQuorumLoss returns the holders from when quorum was lost. It is nil while the node has quorum. A daemon that meets
-	// its successor may demote by itself, and its clients cannot be found afterwards.
-	atQuorumLoss func() *evict.Holders
+
+	// A daemon that meets its successor may demote by itself, which removes the block devices, and one that crashes loses its
+	// clients. The holders cannot be found afterwards, so they are identified ahead of time. Each function may be nil.
+	whileHealthy  func() *evict.Holders // It is renewed whenever usage changes.
+	atQuorumLoss  func() *evict.Holders
+	usage         string // The phase, and what the daemon has said of the volumes' users.
+	hasLostDaemon bool   // The daemon has failed to answer since this node was last a healthy Primary.
 }
 
 // inspection returns a function that identifies the holders at its first call.
@@ -52,8 +58,20 @@ func (p *promoter) trackHolders(r *control.Resource, f *rules.Resource) {
 	e := &p.eviction
 	e.devices = r.Devices
 	switch {
-	case p.machine.Phase == rules.Standby, f.IsPrimary && f.HasQuorum && !f.IsReplaced:
-		e.atQuorumLoss = nil
+	case p.machine.Phase == rules.Standby:
+		*e = eviction{devices: r.Devices}
+	case p.service.Mode == servicefile.Paused && !f.IsPrimary: // An administrator may have ended the clients, and demoted.
+		e.usage, e.whileHealthy = "", nil
+	case f.IsPrimary && f.HasQuorum && !f.IsReplaced:
+		e.atQuorumLoss, e.hasLostDaemon = nil, false
+		usage := p.machine.Phase.String()
+		for _, d := range r.Devices {
+			usage += fmt.Sprintln(d.Minor, d.Info.IsOpen, d.Facts.Clients)
+		}
+		if usage != e.usage {
+			e.usage, e.whileHealthy = usage, p.inspection()
+			go e.whileHealthy()
+		}
 	case f.IsPrimary && e.atQuorumLoss == nil:
 		e.atQuorumLoss = p.inspection()
 		go e.atQuorumLoss()
@@ -64,8 +82,10 @@ func (p *promoter) trackHolders(r *control.Resource, f *rules.Resource) {
 // must not wait for their end, because it fails the I/O in which they may hang.
 func (p *promoter) killHolders(force bool) {
 	inspections := []func() *evict.Holders{p.inspection()}
-	if !force && p.eviction.atQuorumLoss != nil {
-		inspections = append(inspections, p.eviction.atQuorumLoss)
+	for _, earlier := range []func() *evict.Holders{p.eviction.atQuorumLoss, p.eviction.whileHealthy} {
+		if earlier != nil && (!force || p.eviction.hasLostDaemon) { // Otherwise all holders are in sight, and a former client is spared.
+			inspections = append(inspections, earlier)
+		}
 	}
 	inspected := make(chan struct{})
 	go func() {

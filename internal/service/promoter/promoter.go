@@ -157,6 +157,8 @@ func (p *promoter) step() time.Duration {
 		if r.Facts.RemovedBy != "" { // Without a record, quorum would not stop a service that runs.
 			f.Wish = rules.Leave
 		}
+	} else {
+		p.eviction.hasLostDaemon = true
 	}
 	if move.Maintenance() != "" && !move.Here { // Earlier failures say nothing of the data that come.
 		p.machine.ForgetFailures()

@@ -89,15 +89,20 @@ func onSpareThread(do func()) {
 	}()
 }
 
+// threadMounts returns the mounts in the namespace of this thread.
+func threadMounts(proc *os.Root) ([]*mountinfo.Info, error) {
+	table, err := proc.Open("thread-self/mountinfo")
+	if err != nil {
+		return nil, err
+	}
+	defer table.Close()
+	return mountinfo.GetMountsFromReader(table, nil)
+}
+
 // unmountAll unmounts the file system in the namespace of this thread.
 func (f *FileSystem) unmountAll(proc *os.Root) error {
 	for {
-		table, err := proc.Open("thread-self/mountinfo")
-		if err != nil {
-			return err
-		}
-		all, err := mountinfo.GetMountsFromReader(table, nil)
-		table.Close()
+		all, err := threadMounts(proc)
 		if err != nil {
 			return err
 		}

@@ -20,14 +20,14 @@ type Volumes struct {
 // Holders is what identifies the holders of some volumes. It outlasts a forced demotion, which removes the block devices
 // and ends the connections of the NBD clients.
 type Holders struct {
-	devices map[uint64]string // The folder in sysfs of each block device that is a volume, or lies on one.
+	devices map[uint64]os.FileInfo // The folder in sysfs of each block device that is a volume, or lies on one.
 	mounts  []*mountinfo.Info
 	clients []process // The garbage collector closes their descriptors.
 }
 
 // Inspect waits for no volume. Its result is of use even with an error, which says what is missing from it.
 func Inspect(v Volumes) (*Holders, error) {
-	h := &Holders{devices: map[uint64]string{}}
+	h := &Holders{devices: map[uint64]os.FileInfo{}}
 	for _, path := range v.Devices {
 		h.addDevice(blockDevice(path))
 	}
@@ -37,25 +37,25 @@ func Inspect(v Volumes) (*Holders, error) {
 	}
 	h.mounts, _ = mountinfo.GetMounts(func(m *mountinfo.Info) (skip, stop bool) { // Without the table, devices tells most file systems.
 		volume, isOfService := v.Mounts[m.Mountpoint]
-		isOnVolume := m.FSType == "btrfs" && h.devices[blockDevice(m.Source)] != "" || h.devices[deviceOf(m)] != ""
+		isOnVolume := m.FSType == "btrfs" && h.devices[blockDevice(m.Source)] != nil || h.devices[deviceOf(m)] != nil
 		return !isOnVolume && !(isOfService && isOf(m, volume, m.Mountpoint)), false
 	})
 	return h, err
 }
 
-// sysfsDir returns the folder of a block device, or "" if no device has the number.
+// sysfsDir returns the folder of a block device. It is missing if no device has the number.
 func sysfsDir(number uint64) string {
-	dir, _ := filepath.EvalSymlinks(fmt.Sprintf("/sys/dev/block/%d:%d", unix.Major(number), unix.Minor(number)))
-	return dir
+	return fmt.Sprintf("/sys/dev/block/%d:%d", unix.Major(number), unix.Minor(number))
 }
 
 // addDevice adds a block device, its partitions, and what is stacked on them, such as LUKS and LVM.
 func (h *Holders) addDevice(number uint64) {
 	dir := sysfsDir(number)
-	if dir == "" || h.devices[number] != "" {
+	info, err := os.Stat(dir)
+	if err != nil || h.devices[number] != nil {
 		return
 	}
-	h.devices[number] = dir
+	h.devices[number] = info
 	partitions, _ := filepath.Glob(dir + "/*/partition") // The patterns are valid.
 	stacked, _ := filepath.Glob(dir + "/holders/*/dev")
 	for _, file := range slices.Concat(partitions, stacked) {
@@ -89,19 +89,42 @@ func (h *Holders) Kill(killing func(pid int, program string)) {
 		p.kill(killing)
 	}
 	s := scope{devices: map[uint64]bool{}, mounts: map[uint64]bool{}}
-	// The kernel gives a device's number to another device only after the last holder has gone.
-	for number, dir := range h.devices {
-		if now := sysfsDir(number); now == "" || now == dir {
+	// The kernel gives a device's number to another device only after the last holder has gone. That device may get the same
+	// name too, but its folder has another inode.
+	for number, then := range h.devices {
+		now, err := os.Stat(sysfsDir(number))
+		if err != nil || os.SameFile(now, then) {
 			s.devices[number] = true
 		}
 	}
 	mounted, _ := mountinfo.GetMounts(nil) // Without the table, devices tells most file systems.
 	for _, m := range h.mounts {
-		if slices.ContainsFunc(mounted, func(now *mountinfo.Info) bool { return *now == *m }) {
+		isSame := func(now *mountinfo.Info) bool { // The options change when a file system makes itself read-only.
+			return now.ID == m.ID && deviceOf(now) == deviceOf(m) && now.Mountpoint == m.Mountpoint
+		}
+		if slices.ContainsFunc(mounted, isSame) {
 			s.devices[deviceOf(m)], s.mounts[uint64(m.ID)] = true, true
 		}
 	}
+	if len(s.mounts) > 0 {
+		s.addMountCopies()
+	}
 	if len(s.devices) > 0 {
 		s.killHolders(killing)
+	}
+}
+
+// addMountCopies adds the mounts in all namespaces, because each copy has an ID of its own. libvirt gives each guest a namespace.
+func (sc scope) addMountCopies() {
+	for _, path := range namespaces("mnt") {
+		_ = inNamespace(path, unix.CLONE_NEWNS, func(proc *os.Root) error { // Without a table, devices tells most file systems.
+			all, err := threadMounts(proc)
+			for _, m := range all {
+				if sc.devices[deviceOf(m)] {
+					sc.mounts[uint64(m.ID)] = true
+				}
+			}
+			return err
+		})
 	}
 }

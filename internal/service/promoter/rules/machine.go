@@ -61,6 +61,7 @@ type Machine struct {
 	retryAt   time.Duration // No job of a stop begins before then.
 	killAt    time.Duration // The programs are not killed again before then.
 	forceAt   time.Duration // No forced demotion is asked for before then.
+	isEvicted bool          // The holders have been killed since this node was last seen as Primary.
 
 	lastStep    time.Duration
 	resting     time.Duration // The rest that the last step has allowed.
@@ -122,6 +123,9 @@ func (m *Machine) observe(f *Facts) {
 	if r != nil && r.IsPrimary && !r.IsReplaced && m.address.freeAt == 0 {
 		m.address.freeAt = f.Now + AddressWait
 	}
+	if r != nil && r.IsPrimary {
+		m.isEvicted = false
+	}
 	if r == nil {
 		m.upSince = 0
 	} else if m.upSince == 0 {
@@ -146,7 +150,6 @@ func (m *Machine) serve(f *Facts, d *Decision) {
 	}
 	if why := m.reasonToLeave(f); why != "" {
 		m.Why, m.turns.retryAt = why, 0
-		d.Evict = f.Resource != nil && !f.Resource.IsPrimary // The daemon or an administrator has demoted this node.
 		m.enter(Halting, f)
 		return
 	}
@@ -211,6 +214,9 @@ func (m *Machine) letGo(f *Facts, d *Decision) {
 	mayBePrimary := r == nil || r.IsPrimary // A daemon that cannot finish its take-over shows nothing, and holds all I/O.
 	if cannotEndInOrder && mayBePrimary && f.Now >= m.forceAt {
 		d.Force, d.Evict, m.forceAt = true, true, f.Now+stopRetryPause
+	}
+	if !mayBePrimary && m.job != Demote && !m.isEvicted { // The daemon or an administrator has demoted this node.
+		d.Evict, m.isEvicted = true, true
 	}
 	switch {
 	case m.job == Mount || m.job == StartUnits:
