@@ -77,7 +77,6 @@ func TestNoOptions_ThreeNodesFailOver(t *testing.T) {
 	promiseIs(t, c, "urbd")
 }
 
-//urbd:short
 func TestNoOptions_Upgrade(t *testing.T) {
 	released := versionIn(native.Release(t, gotool.Release04)).daemon
 	t.Run("rolling", func(t *testing.T) {
