@@ -163,3 +163,14 @@ func TestDamagedSettingsCostNothing(t *testing.T) {
 	s.sh(backUp + " --keep-last 9; : >trouble; rm -f $(cat settings)")
 	s.sh(backUp+"; urbdadm backup --list $PLACE $KEYS", "States in the repository: 2.", "--keep-last 9")
 }
+
+// The packs of the note of the settings belong to no state.
+func TestRepairRemovesDamageThatNoStateNeeds(t *testing.T) {
+	needLongRun(t)
+	s := newSite(t)
+	s.write(0, noise(1, block))
+	s.put("trouble", `case "$*" in *urbd-data=*) [ -e `+s.dir+`/packs ] || ls `+s.dir+`/repo/data/*/* >`+s.dir+`/packs;; esac`)
+	s.sh(helpers + "urbdadm snapshot r0 one --to $PLACE $KEYS; : >trouble; corrupt $(cat packs)")
+	s.sh("urbdadm backup r0 --repair; restic check --no-cache --read-data; urbdadm backup r0 --list", "snapshot one, whole", "--keep-last 3 ")
+	s.expectRestore("one", s.content())
+}
