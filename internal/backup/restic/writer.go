@@ -186,7 +186,9 @@ func (w *Writer) store(ctx context.Context, from view.Source, progress folder.Pr
 		return w.repository.do(ctx, storing)
 	})
 	// restic may go on after a tree that it could not load, and then relies on that tree because the index has it.
-	if saysDamage().MatchString(storing.said.all()) && ctx.Err() == nil && w.catalog.damage == "" && !w.since.isLongAgo() {
+	words := storing.said.all()
+	hasMetDamage := saysDamage().MatchString(words) && !saysBadLock().MatchString(words)
+	if hasMetDamage && ctx.Err() == nil && w.catalog.damage == "" && !w.since.isLongAgo() {
 		err = cmp.Or(w.repository.check(ctx, w.catalog), err)
 	}
 	p.mu.Lock()
