@@ -76,12 +76,13 @@ func isTestName(name string) bool {
 	return strings.HasPrefix(name, "Test") || strings.HasPrefix(name, "Fuzz")
 }
 
-// pattern matches one test for -run and -skip, or those of its subtests that match the regular expression subtests.
+// pattern matches one test for -run and -skip, or those of its subtests that match subtests, which has a regular
+// expression for each level, with slashes between them.
 func pattern(test, subtests string) string {
 	if subtests == "" {
 		return "^" + test + "$"
 	}
-	return "^" + test + "$/^(" + subtests + ")$"
+	return "^" + test + "$/^(" + strings.ReplaceAll(subtests, "/", ")$/^(") + ")$"
 }
 
 // anyOf joins patterns for -run and -skip.

@@ -9,7 +9,7 @@ import (
 func TestMarksSelectTests(t *testing.T) {
 	m := marks{}
 	err := m.add("a_test.go", []byte("package a\n\n// It is quick.\n//\n"+shortMark+"\nfunc TestA(t *testing.T) {}\n\n"+
-		longMark+"\nfunc TestB(t *testing.T) {}\n\n"+longMark+" .*-5|x\nfunc TestC(t *testing.T) {}\n\nfunc TestD(t *testing.T) {}\n"))
+		longMark+"\nfunc TestB(t *testing.T) {}\n\n"+longMark+" .*-5|x/y\nfunc TestC(t *testing.T) {}\n\nfunc TestD(t *testing.T) {}\n"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -18,7 +18,7 @@ func TestMarksSelectTests(t *testing.T) {
 		want             []string
 	}{
 		{false, true, []string{"-run=^TestA$"}},
-		{false, false, []string{"-skip=^TestB$|^TestC$/^(.*-5|x)$"}},
+		{false, false, []string{"-skip=^TestB$|^TestC$/^(.*-5|x)$/^(y)$"}},
 		{true, true, nil},
 		{true, false, nil},
 	} {

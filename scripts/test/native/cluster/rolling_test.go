@@ -18,7 +18,7 @@ import (
 // thisVersion is the value of Node.Program for the daemon under test.
 const thisVersion = ""
 
-//urbd:short
+//urbd:short .*/tie-breaker/hand-over
 func TestScenario_upgrade(t *testing.T) {
 	for _, commit := range gotool.Upgradable {
 		t.Run(commit, func(t *testing.T) { playRollingUpgrades(t, versionIn(native.Release(t, commit)).daemon) })
