@@ -106,6 +106,8 @@ type Context struct {
 	DamagedFiles []error
 	// Service is nil if the resource has none on this node.
 	Service *Service
+	// IsInMaintenance says that a command such as rollback is at work on the resource, with or without a service.
+	IsInMaintenance bool
 	// Backup is nil if this node repeats none of the resource.
 	Backup *farcopy.Backup
 	// DamagedSnapshots are those that this node has last seen damaged.

@@ -24,7 +24,7 @@ func TestRollbackIsNoAlarm(t *testing.T) {
 			s.Facts.Restore = `{"turn":1,"volumes":[0],"state":"7"}`
 		}
 		service := &Service{Mode: servicefile.Run, Status: &c.status, Maintenance: "a rollback to kept"}
-		report := Judge(s.Resource, Context{Node: "alpha", Service: service})
+		report := Judge(s.Resource, Context{Node: "alpha", Service: service, IsInMaintenance: true})
 		if report.Level != c.want || c.want == OK && !strings.Contains(strings.Join(report.Notes, " "), "a rollback to kept") {
 			t.Errorf("%s: %+v", name, report)
 		}

@@ -17,7 +17,7 @@ func (j *judge) restore() {
 	if !last.IsUnfinished() {
 		return
 	}
-	if j.Service.isInMaintenance() && last.Doubt == "" {
+	if j.IsInMaintenance && last.Doubt == "" {
 		j.note("The state %s is being written.", last.State)
 		return
 	}

@@ -26,7 +26,7 @@ func (j *Job) WhileStopped(why string, work func() error) error {
 	s, from := j.service(), j.holder()
 	isPaused := s != nil && s.Mode == servicefile.Paused
 	if isPaused && (from == nil || !from.IsHere) {
-		return work()
+		return j.inMaintenance(why, work)
 	}
 	if s == nil || from == nil || from.Status == nil || from.Status.Mode == servicefile.Stopped {
 		return fmt.Errorf("no promoter is ready to stop the service. Run 'urbdadm service %s resume' first", j.Resource)
@@ -55,6 +55,28 @@ func (j *Job) WhileStopped(why string, work func() error) error {
 		return fmt.Errorf("%w\nThe service stays paused, and may be down. 'urbdadm service %s resume' starts it", err, j.Resource)
 	}
 	return fmt.Errorf("%w\nThe nodes start the service by themselves as soon as they can", err)
+}
+
+// Maintain is WhileStopped for a resource that has no service, or a stopped one. A node that cannot be told of the work
+// only raises its alarm, so the work goes on without it.
+func (j *Job) Maintain(why string, work func() error) error {
+	if CheckName(j.Resource) != nil { // The agents take no order for such a name.
+		return work()
+	}
+	defer j.close()
+	for _, host := range j.Hosts {
+		if _, err := j.reach(host); err != nil {
+			fmt.Fprintf(j.Err, "%v. Its health may report this work as a fault.\n", err)
+		}
+	}
+	return j.inMaintenance(why, work)
+}
+
+// inMaintenance tells the nodes of work for which no service has to stop.
+func (j *Job) inMaintenance(why string, work func() error) error {
+	defer j.endMove()
+	j.renewVacancy(why)
+	return j.keepVacant(why, work)
 }
 
 // vacate returns when no node has the service.
@@ -86,13 +108,17 @@ func (j *Job) keepVacant(why string, work func() error) error {
 			return err
 		case <-time.After(time.Second):
 		}
-		j.dropFailing(func(n *node) error {
-			if err := n.do(stepLook); err != nil || j.find(func(n *node) bool { return n.IsHere }) != nil {
-				return err
-			}
-			return n.ask(request{Step: stepRepel, Why: why})
-		})
+		j.renewVacancy(why)
 	}
+}
+
+func (j *Job) renewVacancy(why string) {
+	j.dropFailing(func(n *node) error {
+		if err := n.do(stepLook); err != nil || j.find(func(n *node) bool { return n.IsHere }) != nil {
+			return err
+		}
+		return n.ask(request{Step: stepRepel, Why: why})
+	})
 }
 
 // dropFailing does something on each node, and goes on without the nodes on which it fails.

@@ -57,24 +57,25 @@ func (j *Job) Rollback(word string) (err error) {
 	}
 	r.isChosen = true
 	defer func() { err = errors.Join(err, r.leave()) }()
-	if !r.stopsService() {
-		return r.replaceData()
-	}
 	s := &service.Job{Resource: j.Resource, Out: j.Out, Err: j.Err}
 	for _, n := range j.nodes {
 		s.Hosts = append(s.Hosts, n.Host)
 	}
-	if r.sender == nil { // No node runs the service during a restore.
-		if err := r.replaceData(); err != nil || r.writer.Service == servicefile.Paused {
+	if r.sender == nil { // No node runs the service during a restore. The alarm of the interrupted one lasts until the end.
+		if err := r.replaceData(); err != nil || r.writer.Service != servicefile.Run {
 			return err
 		}
 		return s.SetMode(servicefile.Run)
+	}
+	why := "a rollback to " + word
+	if !r.stopsService() {
+		return s.Maintain(why, r.replaceData)
 	}
 	// This leaves little to be stored while the service is stopped, and shows that the place takes a state.
 	if err := j.do(r.sender, stepStore, ""); err != nil {
 		return r.notKept(err)
 	}
-	err = s.WhileStopped("a rollback to "+word, r.replaceData)
+	err = s.WhileStopped(why, r.replaceData)
 	if err != nil && !r.hasBegun {
 		return fmt.Errorf("%w.\nThe data were not changed", err)
 	}

@@ -86,6 +86,7 @@ func (c command) judgeResources(names []string, salt string) health.NodeReport {
 		in.DamagedFiles, in.Rescued, in.DamagedSnapshots = files[r.Name].damaged, files[r.Name].rescued, files[r.Name].snapshots
 		in.Repositories = files[r.Name].repositories
 		in.NewStart = files[r.Name].newStart
+		in.IsInMaintenance = servicefile.ReadMove(r.Name).Maintenance() != ""
 		if in.Service != nil {
 			in.Service.IsStarting = j.starting["urbd-promoter@"+r.Name+".service"]
 		}
