@@ -165,7 +165,7 @@ func (n *Node) newResource(name string) *resource {
 	r.scrubs = scrub.NewKeeper(scrubbedResource{r}, r.home, n.learningTurn, r.log)
 	r.spawn(func() { r.scrubs.Run(r.life) })
 	r.rescued = rescued.NewSaver(r.life, r.home, r.log)
-	r.restores = unfinished.NewKeeper(restoredResource{r}, r.home, r.log)
+	r.restores = unfinished.NewKeeper(restoredResource{r, map[peerVolume]bool{}}, r.home, r.log)
 	r.spawn(func() {
 		r.restores.Run(r.life)
 		r.restores.Close()

@@ -72,12 +72,60 @@ func (r *resource) restoreFacts(s *replication.Status) string {
 }
 
 // restoredResource is an unfinished.Resource.
-type restoredResource struct{ r *resource }
+type restoredResource struct {
+	r      *resource
+	paused map[peerVolume]bool // The resyncs that Withhold has paused. An administrator's pause is not among them.
+}
+
+type peerVolume struct {
+	peer   uint8
+	volume int
+}
 
 func (x restoredResource) View() unfinished.View { return x.r.restoreView(x.r.status()) }
 
 func (x restoredResource) Send(ctx context.Context, node uint8, n unfinished.Note) error {
 	return x.r.sendNote(ctx, node, topicRestore, n)
+}
+
+// Withhold leaves a command that has failed to the keeper's next step, which follows each change of a state.
+func (x restoredResource) Withhold(ctx context.Context, volumes []int, invalidates bool) {
+	r := x.r
+	if len(volumes) == 0 && len(x.paused) == 0 || r.takeTurn(ctx) != nil {
+		return
+	}
+	defer r.endTurn()
+	run := func(kind replication.CmdKind, p peerVolume) bool {
+		return r.command(ctx, &replication.Command{Kind: kind, Peer: p.peer, Vol: p.volume, FromPeer: true}).Succeeded()
+	}
+	for p := range x.paused {
+		if !slices.Contains(volumes, p.volume) {
+			run(replication.CmdResumeSync, p) // That fails only if the peer, the volume or the pause has gone.
+			delete(x.paused, p)
+		}
+	}
+	s, sources := r.status(), map[int]peerVolume{}
+	for _, c := range s.Conns {
+		for _, d := range c.Devices {
+			p := peerVolume{c.Peer, int(d.Vol)}
+			if !slices.Contains(volumes, p.volume) {
+				continue
+			}
+			if !d.UserISP {
+				x.paused[p] = true
+				run(replication.CmdPauseSync, p)
+			}
+			if d.Repl == state.Established && d.Disk == state.UpToDate {
+				sources[p.volume] = p
+			}
+		}
+	}
+	for _, d := range s.Devices {
+		source, hasSource := sources[int(d.Vol)]
+		if invalidates && hasSource && d.Disk == state.UpToDate && run(replication.CmdInvalidate, source) {
+			r.log.Warn().Int("volume", source.volume).Msg("the disk stays Inconsistent until the record of the restore is stored, or the restore has ended")
+		}
+	}
 }
 
 // diskStamps also has the disks that have been detached, because they may come back.
@@ -108,7 +156,7 @@ func vouches(s *replication.Status, c *replication.ConnStatus) bool {
 	return !slices.ContainsFunc(s.Devices, func(d replication.DeviceStatus) bool {
 		isLevel := func(p replication.PeerDeviceStatus) bool {
 			isCurrent := p.Disk == state.UpToDate || c.Role == state.Primary
-			return p.Vol == d.Vol && (p.Repl == state.Established && isCurrent && d.Disk == state.UpToDate || p.Repl == state.SyncTarget)
+			return p.Vol == d.Vol && (p.Repl == state.Established && isCurrent && d.Disk == state.UpToDate || p.Repl == state.SyncTarget || p.Repl == state.PausedSyncT)
 		}
 		return d.Disk != state.Diskless && !slices.ContainsFunc(c.Devices, isLevel)
 	})

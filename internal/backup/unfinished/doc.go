@@ -12,6 +12,8 @@
 //  3. The record belongs to the data. The file counts only for the disks that it names, and a node forgets what it knows
 //     when it has neither those disks nor a peer.
 //  4. A file that cannot be used counts as an unfinished restore, until a peer with the same data tells otherwise.
+//  5. A disk that may have a part of a restore does not count as good data until its node has stored the record, or the
+//     restore has ended. A node whose write fails pauses its resyncs, and invalidates its disk if it has joined in the middle.
 //
 // A restore to a file or to a disk concerns no daemon. The command itself keeps a Path for it.
 package unfinished

@@ -24,6 +24,9 @@ import (
 type Resource interface {
 	View() View
 	Send(ctx context.Context, node uint8, n Note) error
+	// Withhold pauses the resyncs of these volumes, and ends that pause for all others. With invalidates, their disks also
+	// become Inconsistent if a peer has a good one.
+	Withhold(ctx context.Context, volumes []int, invalidates bool)
 }
 
 // View is the state of a resource at one moment.
@@ -57,6 +60,8 @@ const (
 	doubtTurn = -1
 	// loadPatience is how long a question waits for the file, whose file system may hang.
 	loadPatience = 2 * time.Second
+	// storeTimeout is how long a write may take before rule 5 counts it as failed.
+	storeTimeout = 10 * time.Second
 	// admission is how long the command has to connect to the sockets. It ends the admission itself, unless it dies.
 	admission = 10 * time.Second
 )
@@ -79,6 +84,7 @@ type Keeper struct {
 	storeError  error
 	told        map[uint8]Note // The last note from each peer, in the present connection.
 	admitsUntil time.Time
+	isLate      bool // A peer's first note has told of the unfinished restore, so the command has not waited for this node.
 }
 
 // NewKeeper returns a keeper that does nothing until Run is called.
@@ -101,10 +107,12 @@ func (k *Keeper) Regreet() {
 func (k *Keeper) Take(from uint8, n Note) {
 	n.Restore.Doubt = ""
 	k.mu.Lock()
+	_, hasTold := k.told[from]
 	k.told[from] = n
 	k.Heard(from, n.IsHello)
 	if n.Restore.IsUnfinished() {
 		k.known = newer(k.known, n.Restore)
+		k.isLate = k.isLate || !hasTold
 	}
 	k.mu.Unlock()
 	k.Wake()
@@ -240,6 +248,7 @@ func (k *Keeper) step(ctx context.Context) {
 	if ctx.Err() != nil {
 		return
 	}
+	k.withhold(ctx, view, known, err == nil)
 	k.mu.Lock()
 	k.storedTurn, k.storeError = known.Turn, err
 	k.mu.Unlock()
@@ -252,6 +261,17 @@ func (k *Keeper) step(ctx context.Context) {
 		}
 		k.Tell(ctx, p.Node, answer.unlessSent)
 	}
+}
+
+// withhold applies rule 5.
+func (k *Keeper) withhold(ctx context.Context, view View, known control.Restore, isStored bool) {
+	isNoted := func(volume int) bool {
+		return isStored || k.file.Stamps.Overlap(view.Stamps) && k.file.Restore.Has(volume)
+	}
+	k.mu.Lock()
+	isLate := k.isLate
+	k.mu.Unlock()
+	k.res.Withhold(ctx, slices.DeleteFunc(slices.Clone(known.Volumes), isNoted), isLate && !view.IsPrimary)
 }
 
 // briefly returns the cause of a failed write. A note has no room for a path beside the longest record.
@@ -280,6 +300,7 @@ func (k *Keeper) merge(view View, told map[uint8]Note) control.Restore {
 			k.known = newer(k.known, n.Restore)
 		}
 	}
+	k.isLate = k.isLate && k.known.IsUnfinished()
 	return k.known
 }
 
@@ -292,14 +313,18 @@ func (k *Keeper) store(ctx context.Context, view View, known control.Restore) er
 		return nil
 	}
 	next := record{view.Stamps, known}
-	select {
-	case err := <-k.Store(next, true):
-		if err == nil {
-			k.file = next
+	for outcome := k.Store(next, true); ; {
+		select {
+		case err := <-outcome:
+			if err == nil {
+				k.file = next
+			}
+			return err
+		case <-time.After(storeTimeout):
+			k.withhold(ctx, view, known, false)
+		case <-ctx.Done():
+			return ctx.Err()
 		}
-		return err
-	case <-ctx.Done():
-		return ctx.Err()
 	}
 }
 

@@ -61,6 +61,8 @@ func (n *node) Send(_ context.Context, to uint8, note Note) error {
 	return nil
 }
 
+func (*node) Withhold(context.Context, []int, bool) {}
+
 func connect(a, b *node, vouches bool) {
 	for _, pair := range [][2]*node{{a, b}, {b, a}} {
 		n, peer := pair[0], pair[1]
