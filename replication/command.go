@@ -63,7 +63,7 @@ const (
 	CmdSeal          // Vol, Seal, Capacity, which has the present layout. The Reply waits until the seal is stable.
 	CmdRenewLeases   // A Primary asks for its leases as a read would. VolumeFacts.ConfirmedAt has the result.
 	CmdUsers         // Users. It is news of the applications that have a volume of a Secondary open.
-	CmdLimitRoom     // Vol, Size, Zeroes. The disk offers no more than Size from now on. The Reply waits until that is stable.
+	CmdLimitRoom     // Vol, Size, Zeroes, KeepsData. The disk offers no more than Size. The Reply waits until that is stable.
 )
 
 // Shown describes the data that applications saw on a volume.
@@ -108,7 +108,7 @@ type Command struct {
 	IsTrial     bool   // For resize: only make the checks that come before any change.
 	KeepsSize   bool   // For resize: only move the meta data. A peer that has asked goes on waiting.
 	InUse       bool   // With Asked: the backing device has more room, but the block device is in use and cannot grow.
-	KeepsData   bool   // For resize: no disk zeroes its new room.
+	KeepsData   bool   // For resize: no disk zeroes its new room. For CmdLimitRoom: md.Superblock.HasSpareRoom.
 	Zeroes      bool   // For resize: all disks zero their new room; see ResizeLater. For CmdLimitRoom: the added room is zero.
 	IsZeroing   bool   // For resize: our disk has not finished that yet.
 	Auto        bool   // For primary: an opener of the device wants the promotion, not an administrator.

@@ -47,7 +47,7 @@ func (d *Device) limitRoom(cmd *Command) {
 		return
 	}
 	limit, s, answer := max(cmd.Size, d.size), d.store, d.c.replyWhenStored(cmd, state.SSSuccess)
-	s.ChangeRoomLimit(limit, func(ok bool) {
+	s.ChangeRoomLimit(limit, cmd.KeepsData, func(ok bool) {
 		if ok && d.store == s {
 			if limit > d.ready.limit && !cmd.Zeroes {
 				d.ready.zeroedFrom = limit

@@ -36,9 +36,10 @@ const resizeLater = genl.RetCode(replication.ResizeLater)
 // limitRoom stores another limit. isZeroed says that the room which it adds has been zeroed.
 func (r *resource) limitRoom(v *volume, b *bind.Backing, limit unit.Sector, isZeroed bool) control.Result {
 	b.DropZeroing()
-	res := r.command(r.life, &replication.Command{Kind: replication.CmdLimitRoom, Vol: int(v.number), Size: limit, Zeroes: isZeroed})
+	hasSpareRoom := b.MD.Super.HasSpareRoom && limit < b.Room()
+	res := r.command(r.life, &replication.Command{Kind: replication.CmdLimitRoom, Vol: int(v.number), Size: limit, Zeroes: isZeroed, KeepsData: hasSpareRoom})
 	if res.Succeeded() {
-		b.MD.Super.RoomLimit, b.MD.Super.HasSpareRoom = limit, false
+		b.MD.Super.RoomLimit, b.MD.Super.HasSpareRoom = limit, hasSpareRoom
 	}
 	return res
 }

@@ -28,10 +28,10 @@ func (s *Store) ChangeSeal(to md.Seal, then func(ok bool)) {
 	s.Sync(then)
 }
 
-// ChangeRoomLimit has the superblock written with another md.Superblock.RoomLimit, and calls then when that is stable or
-// has failed.
-func (s *Store) ChangeRoomLimit(to unit.Sector, then func(ok bool)) {
-	s.super.RoomLimit, s.super.HasSpareRoom = to, false
+// ChangeRoomLimit has the superblock written with another md.Superblock.RoomLimit and HasSpareRoom, and calls then when
+// that is stable or has failed.
+func (s *Store) ChangeRoomLimit(to unit.Sector, hasSpareRoom bool, then func(ok bool)) {
+	s.super.RoomLimit, s.super.HasSpareRoom = to, hasSpareRoom
 	s.Sync(then)
 }
 
