@@ -253,7 +253,7 @@ func TestSplitBrain_KeptNodeWrites(t *testing.T) {
 	}
 }
 
-// Each node keeps one of two volumes, by the steps in docs/internals/split-brain.md.
+// Each node keeps one of two volumes, by the steps in docs/split-brain.md.
 func TestSplitBrain_EachNodeKeepsOneVolume(t *testing.T) {
 	c := native.New(t, native.Options{DiskMB: 16, Volumes: 2})
 	alpha, beta := c.Nodes[0], c.Nodes[1]
