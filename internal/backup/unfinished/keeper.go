@@ -248,10 +248,10 @@ func (k *Keeper) step(ctx context.Context) {
 	if ctx.Err() != nil {
 		return
 	}
-	k.withhold(ctx, view, known, err == nil)
 	k.mu.Lock()
 	k.storedTurn, k.storeError = known.Turn, err
 	k.mu.Unlock()
+	k.withhold(ctx, view, known, err == nil)
 	for _, p := range view.Peers {
 		answer := Note{Restore: known}
 		if err == nil {
