@@ -200,6 +200,6 @@ func (o *Options) run(ctx context.Context, w writer, known string, r *Result) er
 		return metDamage{fmt.Errorf("%w: %s: %s. Check the disk of the folder", ErrDamaged, r.Name, left.Damage)}
 	}
 	r.Kept, r.Damaged, r.Warning = left.Kept, left.Damaged, left.Warning
-	r.Healed = status.Newest != nil && (status.Newest.Damage != "" || slices.Contains(left.Damaged, status.Newest.Name()))
+	r.Healed = !left.MayShareCorruption && status.Newest != nil && (status.Newest.Damage != "" || slices.Contains(left.Damaged, status.Newest.Name()))
 	return nil
 }

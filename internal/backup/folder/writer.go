@@ -61,6 +61,8 @@ type Pruned struct {
 	Damage  string   `json:"damage"`  // It is that of the newest state.
 
 	Warning string `json:"-"` // What has failed, in a place where that leaves the backup good.
+
+	MayShareCorruption bool `json:"-"` // The new state was forced into a repository with corrupt data that it may need.
 }
 
 // A Writer adds one state to a folder, which it has for itself until Close. Its methods are called in this order:

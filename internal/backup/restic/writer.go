@@ -395,6 +395,10 @@ func (w *Writer) Prune(ctx context.Context, _ folder.Progress) (p folder.Pruned,
 	case err != nil && !slices.Contains(warnings, err.Error()):
 		warnings = append(warnings, fmt.Sprintf("Earlier states were not removed or not read back: %v", err))
 	}
+	p.MayShareCorruption = c.damage != ""
+	if p.MayShareCorruption {
+		warnings = append(warnings, fmt.Sprintf("The new state may share the corrupt data, so do not rely on it until '%s' has succeeded", RepairCommand))
+	}
 	p.Kept, p.Warning = len(c.states), strings.Join(warnings, ". ")
 	return p, nil
 }

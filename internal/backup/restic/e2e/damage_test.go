@@ -99,6 +99,15 @@ func TestRepairNamesTheStatesThatNeedADamagedPack(t *testing.T) {
 	}
 }
 
+// restic does not store a blob again that its index has, so a forced backup shares the corrupt one.
+func TestForcedBackupIsNotCalledWhole(t *testing.T) {
+	s := newSite(t)
+	s.twoSnapshots()
+	s.exits(2, helpers+"corrupt $(ls -S repo/data/*/* | head -1); urbdadm backup r0 --check")
+	s.put("said", s.sh("urbdadm backup r0 --force", "may share the corrupt data"))
+	s.sh("! grep 'whole again' said")
+}
+
 func TestNothingIsPrunedUnchecked(t *testing.T) {
 	needLongRun(t)
 	s := newSite(t)
