@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"io"
 	"os"
 	"path/filepath"
@@ -14,13 +15,14 @@ import (
 	"github.com/urbd/urbd/internal/kept"
 )
 
-// This file lets a node notice that states have vanished from a repository.
+// This file lets a node notice that states have vanished from a repository, or that it is damaged.
 
 // memory finds the resource that has the repository as its home. Otherwise it takes one without a home that this node has sent there.
 func (p Place) memory() restic.Memory {
 	m := restic.Memory{VarLib: folders.VarLib, Place: p.String()}
 	if m.Resource = farcopy.ResourceAt(m.Place); m.Resource != "" {
-		m.IsHome = true
+		own := farcopy.KeysOf(m.Place)
+		m.IsHome, m.HasNodeKeys = true, own != nil && p.Keys != nil && own.Password == p.Keys.Password && slices.Equal(own.Env, p.Keys.Env)
 		return m
 	}
 	for _, f := range kept.BackupFolder.Find(m.VarLib, "") {
@@ -35,16 +37,22 @@ func (p Place) memory() restic.Memory {
 // RefreshInventories lists the repositories of some resources, unless this node has done so lately. No unit does that for a resource
 // that has only snapshots. It takes a few seconds at most, and leaves the rest to the next call. A failure leaves what was known.
 func RefreshInventories(resources []string) {
-	const startLimit, timeout = 2 * time.Second, 5 * time.Second
+	const startLimit, timeout, period = 2 * time.Second, 5 * time.Second, 10 * time.Minute
 	began := time.Now()
 	for _, resource := range resources {
 		if time.Since(began) > startLimit {
 			return
 		}
 		p, isKnown, err := PlaceOf(resource)
-		if !isKnown || err != nil || p.Restic == "" || !p.mayHaveChangedSince(farcopy.LastInventory(resource)) {
+		if !isKnown || err != nil || p.Restic == "" {
 			continue
 		}
+		look, repeated := farcopy.LastInventory(resource), farcopy.Look(resource)
+		isDue := time.Since(look).Abs() >= period && (repeated == nil || !repeated.IsAtWork) // A unit looks twice as often.
+		if !isDue && !p.hasChangedSince(look) {
+			continue
+		}
+		p.isUnattended = true
 		p.memory().Touch()
 		ctx, cancel := context.WithTimeout(context.Background(), timeout)
 		_, _ = p.List(ctx, io.Discard)
@@ -52,15 +60,46 @@ func RefreshInventories(resources []string) {
 	}
 }
 
-// mayHaveChangedSince goes by the time, and for a repository on this machine also by the folder of its snapshots.
-func (p Place) mayHaveChangedSince(look time.Time) bool {
-	const period = 10 * time.Minute // The unit of a repeated backup looks twice as often.
-	if time.Since(look).Abs() >= period {
-		return true
-	}
+// hasChangedSince goes by the files that a listing reads. It returns false unless the repository is on this machine, and answers.
+func (p Place) hasChangedSince(look time.Time) bool {
+	const timeout = 500 * time.Millisecond
 	if !filepath.IsAbs(p.Restic) {
 		return false
 	}
-	info, err := os.Stat(filepath.Join(p.Restic, "snapshots"))
-	return err == nil && !info.ModTime().Before(look)
+	answer := make(chan bool, 1)
+	go func() {
+		names := []string{".", "snapshots", "config", "keys"}
+		keys, _ := os.ReadDir(filepath.Join(p.Restic, "keys")) // Another node may have the repository.
+		for _, key := range keys {
+			names = append(names, "keys/"+key.Name())
+		}
+		answer <- slices.ContainsFunc(names, func(name string) bool {
+			info, err := os.Stat(filepath.Join(p.Restic, name))
+			return err == nil && !info.ModTime().Before(look)
+		})
+	}()
+	select {
+	case hasChanged := <-answer:
+		return hasChanged
+	case <-time.After(timeout):
+		return false
+	}
+}
+
+// ReadBackIdleRepositories does the daily read-back for each repository of this node that has no repeated backup.
+func ReadBackIdleRepositories(ctx context.Context, stderr io.Writer) (failures error) {
+	for _, f := range kept.Place.Find(folders.VarLib, "") {
+		p, isKnown, err := PlaceOf(f.Resource)
+		if !isKnown || err != nil || p.Restic == "" || farcopy.Look(f.Resource) != nil { // health tells of a damaged file.
+			continue
+		}
+		repository, err := p.repository(stderr, nil)
+		if err == nil {
+			err = p.explain(repository.ReadBackIfIdle(ctx))
+		}
+		if !errors.Is(err, ErrBusy) { // Another node may be doing the same.
+			failures = errors.Join(failures, err)
+		}
+	}
+	return failures
 }

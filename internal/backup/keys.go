@@ -75,5 +75,6 @@ func (p Place) repository(stderr io.Writer, alive func()) (*restic.Repository, e
 			location = "sftp:" + host + ":" + location
 		}
 	}
-	return &restic.Repository{Location: location, Password: p.Keys.Password, Env: p.Keys.Env, Memory: p.memory(), Alive: alive, Stderr: stderr}, nil
+	return &restic.Repository{Location: location, Password: p.Keys.Password, Env: p.Keys.Env, Memory: p.memory(), Alive: alive, Stderr: stderr,
+		IsUnattended: p.isUnattended}, nil
 }

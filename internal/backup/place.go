@@ -25,6 +25,8 @@ type Place struct {
 	Keys   *farcopy.Keys // They open the repository. If this is nil, those that this node remembers are taken.
 
 	isHere bool // Host is this machine, which needs no ssh.
+
+	isUnattended bool // It is restic.Repository.IsUnattended.
 }
 
 // IsLocalFolder reports whether the place is a folder without a host.
@@ -118,20 +120,13 @@ type stateReader interface {
 // dial reaches another machine. Tests have their own.
 var dial = link.Dial
 
-// localWriter and localReader close their folder with themselves.
-type (
-	localWriter struct {
-		*folder.Writer
-		dir *confined.Dir
-	}
-	localReader struct {
-		*folder.Reader
-		dir *confined.Dir
-	}
-)
+// localWriter closes its folder with itself.
+type localWriter struct {
+	*folder.Writer
+	dir *confined.Dir
+}
 
 func (w localWriter) Close() error { return errors.Join(w.Writer.Close(), w.dir.Close()) }
-func (r localReader) Close() error { return errors.Join(r.Reader.Close(), r.dir.Close()) }
 
 // connect returns a client that has made its first call.
 func (p Place) connect(ctx context.Context, stderr io.Writer, first func(*link.Client) error) (*link.Client, error) {
@@ -160,16 +155,20 @@ func (p Place) Open(ctx context.Context, state string, stderr io.Writer) (Reader
 		c, err := p.connect(ctx, stderr, func(c *link.Client) error { return c.NewReader(p.Path, state) })
 		return comparingReader{c}, p.explain(err)
 	}
-	dir, err := confined.OpenDir("", p.Path, false)
-	if err != nil {
-		return nil, p.explain(err)
-	}
-	r, err := folder.NewReader(dir, state)
-	if err != nil {
-		dir.Close()
-		return nil, p.explain(err)
-	}
-	return comparingReader{localReader{r, dir}}, nil
+	w := &watchdog{}
+	r, err := watched(w, func(*watchedCall) (Reader, error) {
+		dir, err := confined.OpenDir("", p.Path, false)
+		if err != nil {
+			return nil, err
+		}
+		r, err := folder.NewReader(dir, state)
+		if err != nil {
+			dir.Close()
+			return nil, err
+		}
+		return comparingReader{localReader{r, dir, w}}, nil
+	})
+	return r, p.explain(err)
 }
 
 // Do carries out an order. progress may be nil.
@@ -190,11 +189,18 @@ func (p Place) Do(ctx context.Context, o folder.Order, progress folder.Progress,
 		out, err = repository.Do(ctx, o)
 		return out, p.explain(err)
 	}
+	// A unit has its own timeout for Watch, and begins no other look meanwhile. Tend and Repair report progress, and may flush for long.
+	isWatched := o.Task != folder.Watch && o.Task != folder.Tend && o.Task != folder.Repair
 	if o.Task == folder.Watch {
 		o.Task = folder.Look
 	}
 	if !p.isFar() {
-		out, err = folder.Do(ctx, "", p.Path, o, progress)
+		do := func(*watchedCall) (folder.Outcome, error) { return folder.Do(ctx, "", p.Path, o, progress) }
+		if isWatched {
+			out, err = watched(&watchdog{}, do)
+		} else {
+			out, err = do(nil)
+		}
 		return out, p.explain(err)
 	}
 	c, err := p.connect(ctx, stderr, func(c *link.Client) (err error) {

@@ -23,6 +23,13 @@ func (j *judge) repositories() {
 				"They cannot be restored, and whatever has removed them may remove more.",
 				"Check that the store is mounted, and whether 'restic forget' or a rule of the store has removed them. If they are lost, this command checks the rest and ends the warning.")
 		}
+		if found.OpenError != "" && len(found.Vanished) == 0 && j.Backup == nil { // The unit of a repeated backup reports that itself.
+			f := Finding{Kind: BackupFails, Level: Warning, Reason: sentence(fmt.Sprintf("The repository %s cannot be opened: %s", place, found.OpenError)),
+				Doing: doingNothing, Risk: "No snapshot can be taken or restored."}
+			f.Advise("Check that the store is mounted, and put good copies of damaged files back. If the password has changed, give the next snapshot --to and --password-file. This command looks again.",
+				j.adm("backup", j.r.Name, "--list"))
+			j.add(f)
+		}
 		if found.Unreadable != "" {
 			report(fmt.Sprintf("Snapshot files in %s cannot be read: %s", place, found.Unreadable),
 				"The state that needs such a file cannot be restored, and the repository grows.",

@@ -24,6 +24,7 @@ type Findings struct {
 	Vanished   []string `json:"vanished,omitempty"`   // These states are gone, and urbd has not removed them.
 	Unreadable string   `json:"unreadable,omitempty"` // It names the snapshot files that restic cannot load.
 	Doubt      string   `json:"doubt,omitempty"`      // The damage for which the repository takes no state.
+	OpenError  string   `json:"open-error,omitempty"` // Why the keys of this node do not open the repository, although the store answers.
 }
 
 // ReadFindings returns the findings for each place of a resource.

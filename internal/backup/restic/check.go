@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -96,3 +97,33 @@ func (r *Repository) readBack(ctx context.Context, c *catalog) error {
 }
 
 func (c *catalog) isReadBackDue() bool { return time.Since(c.Tended).Abs() >= tendPeriod }
+
+// ReadBackIfIdle does the read-back for a repository that gets no states. It is for a timer that fires each night.
+func (r *Repository) ReadBackIfIdle(ctx context.Context) error {
+	c, err := r.readCatalog(ctx)
+	if err != nil {
+		return err
+	}
+	return r.readBackIfIdle(ctx, c)
+}
+
+// readBackIfIdle leaves the work to a daily backup, because that prunes only when it finds the read-back due.
+func (r *Repository) readBackIfIdle(ctx context.Context, c *catalog) error {
+	newest := c.newest()
+	if newest == nil || c.ID == "" || c.damage != "" || time.Since(newest.Time).Abs() < tendPeriod || time.Since(c.Tended).Abs() < tendPeriod/2 {
+		return nil
+	}
+	if err := r.readBack(ctx, c); err != nil || len(c.unreadable) > 0 {
+		return err
+	}
+	// Each read-back stores the settings again, and each note slows all listings down.
+	unneeded := c.unneeded()
+	var replaced []string
+	for _, n := range c.notes {
+		if n.Settings != nil && slices.Contains(unneeded, n.of.ID) {
+			replaced = append(replaced, n.of.ID)
+		}
+	}
+	_ = r.forgetAll(ctx, replaced) // A store may refuse to remove.
+	return nil
+}

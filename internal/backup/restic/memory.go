@@ -28,6 +28,8 @@ type Memory struct {
 
 	Resource string // The resource of this node that stores there, or "". Only such a repository has an inventory.
 	IsHome   bool   // The name of Resource stands for the repository.
+
+	HasNodeKeys bool // The repository is opened with the keys that this node keeps, and not with others from the command line.
 }
 
 // A keptDamage is a note of damage that the repository has not taken.
@@ -177,8 +179,29 @@ func (m Memory) takeInventory(c *catalog, began time.Time) {
 			return old
 		}
 		next := old.after(c)
+		if !m.HasNodeKeys {
+			next.OpenError = old.OpenError
+		}
 		c.vanished = next.Vanished
 		return next
+	})
+}
+
+// noteOpenError lets health know of a listing that has failed although the store has answered.
+func (m Memory) noteOpenError(err error) {
+	hasAnswered := slices.ContainsFunc([]error{ErrPassword, errBadKey, errMissing, folder.ErrDamaged}, func(kind error) bool { return errors.Is(err, kind) })
+	if !hasAnswered || !m.HasNodeKeys {
+		return
+	}
+	text := err.Error()
+	if errors.Is(err, ErrPassword) {
+		text = "the password that this node keeps fits no file in keys/"
+	} else if errors.Is(err, errMissing) {
+		text = "it is not there, or has lost its file config"
+	}
+	m.update(func(i inventory) inventory {
+		i.OpenError = text
+		return i
 	})
 }
 

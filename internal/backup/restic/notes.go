@@ -119,11 +119,12 @@ func (r *Repository) readCatalog(ctx context.Context) (*catalog, error) {
 	if errors.Is(err, errMissing) {
 		r.Memory.takeInventory(nil, began)
 	}
-	if err != nil {
-		return nil, err
+	var c *catalog
+	if err == nil {
+		c, err = catalogOf(all, unreadable...)
 	}
-	c, err := catalogOf(all, unreadable...)
 	if err != nil {
+		r.Memory.noteOpenError(err)
 		return nil, err
 	}
 	r.Memory.recallDamage(c)

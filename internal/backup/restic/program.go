@@ -38,6 +38,10 @@ type Repository struct {
 	Alive  func()    // If it is not nil, it is called each second in which restic has read or written.
 	Stderr io.Writer // If it is not nil, it hears of each wait for a lock.
 
+	// IsUnattended is for a listing that the user has not asked for. Neither ssh nor a password command gets the terminal, and a
+	// timeout kills them with restic, which has no lock to give up.
+	IsUnattended bool
+
 	timeout time.Duration // If it is not zero, it replaces patience. Only tests set it.
 }
 
@@ -47,6 +51,7 @@ var (
 	errLocked   = fmt.Errorf("%w, or a restic that was killed has left a lock", folder.ErrBusy)
 	errMissing  = missing{}
 	errFaulty   = errors.New("restic has found errors in the repository")
+	errBadKey   = errors.New("the repository's file config or a key file in keys/ is damaged. Put a good copy of it into the store")
 	errTimeout  = errors.New("the store has not answered restic")
 )
 
@@ -63,6 +68,7 @@ var (
 	saysBadLock  = pattern.Lazy(`unable to create lock in backend: .*(ciphertext|invalid data)`)
 	saysHolder   = pattern.Lazy(`locked (?:exclusively )?by PID (\d+) on ([\w.-]+) .*\slock was created at ([\d-]+ [\d:]+)`)
 	saysMissing  = pattern.Lazy(`unable to open config file:.*(no such file|(file|key|bucket|name|config/>) does not exist|object doesn't exist|(Blob|Container)NotFound|\(404\))`)
+	saysBadKey   = pattern.Lazy(`Fatal: Unmarshal: |<(key|config)/\w*>\): invalid data|config or key \w+ is damaged|config file has zero size|config cannot be loaded: .*(too short|too small|nonce)|supported KDF|crypto\.KDF|invalid key file`)
 	saysFaulty   = pattern.Lazy(`repository contains errors|LoadIndex returned errors`)
 )
 
@@ -236,6 +242,10 @@ func (r *Repository) doOnce(ctx context.Context, c *run) error {
 	// At SIGINT restic gives up its lock.
 	restic.Cancel, restic.WaitDelay = func() error { return restic.Process.Signal(syscall.SIGINT) }, 5*time.Second
 	restic.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGINT, Setpgid: c.isIdle != nil}
+	if r.IsUnattended {
+		restic.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setsid: true}
+		restic.Cancel = func() error { return syscall.Kill(-restic.Process.Pid, syscall.SIGKILL) }
+	}
 	runtime.LockOSThread() // The kernel sends that signal when the thread ends that has started restic.
 	defer runtime.UnlockOSThread()
 	if err := restic.Start(); err != nil {
@@ -277,6 +287,8 @@ func (c *run) explain(err error) error {
 		return ErrPassword
 	case code == exitLocked || saysLocked().MatchString(words):
 		return lockedBy(words)
+	case c.args[0] == "snapshots" && saysBadKey().MatchString(words):
+		return fmt.Errorf("%w (%s)", errBadKey, c.said.gist())
 	case saysBadLock().MatchString(words):
 		return errors.New("restic cannot read a lock in the store. " + unlockAdvice)
 	case code == exitMissing || code == 1 && saysMissing().MatchString(words):

@@ -65,6 +65,7 @@ var backupVerb = verb.Verb{Name: "backup", Run: run(command.backup), Usage: "RES
 			{Name: "unpin", Arg: getopt.Required, Help: "Leave this STATE to the rule again, also if a restore holds it."},
 			{Name: "prune", Arg: getopt.None, Help: "Remove the states that the rule does not keep, also on a full disk. It takes --keep-*."},
 			{Name: "repair", Arg: getopt.None, Help: "Make the damaged catalog of a folder again from its states, or rebuild the index of a repository and read all of it. It needs the resource."},
+			{Name: "if-due", Arg: getopt.None, Help: "With the resource 'all', read a part of each repository back that has got no state for a day. This is for a timer."},
 		}))}
 
 var scratchOptions = []verb.Option{
@@ -97,6 +98,7 @@ var backupModes = verb.Modes{
 	"unpin":  nil,
 	"prune":  slices.Concat(keepNames, []string{"yes"}),
 	"repair": nil,
+	"if-due": nil,
 }.WithKeys()
 
 func (c command) backup() int {
@@ -106,6 +108,8 @@ func (c command) backup() int {
 	}
 	if mode == "every" {
 		return c.repeatBackup()
+	} else if mode == "if-due" {
+		return c.readBackIdleRepositories()
 	}
 	o, err := c.backupOptions(mode)
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/urbd/urbd/internal/backup"
 	"github.com/urbd/urbd/internal/backup/folder"
 	"github.com/urbd/urbd/internal/cli/terminal"
+	"github.com/urbd/urbd/internal/verb"
 )
 
 // This file has the modes of backup that change a folder and make no state.
@@ -118,4 +119,13 @@ func (c command) repairCatalog(ctx context.Context, o backup.Options) error {
 		fmt.Fprintln(c.Out, "Nothing tells any more of which volume the newest state is, so that backup needs --force.")
 	}
 	return nil
+}
+
+func (c command) readBackIdleRepositories() int {
+	if !slices.Equal(c.Words, []string{"all"}) || len(c.Options) > 1 || c.DryRun {
+		return c.UsageError(fmt.Errorf("--if-due takes no other option and has no dry run: run '%s backup all --if-due'", c.Program))
+	}
+	ctx, stop := verb.Interruptible()
+	defer stop()
+	return c.reportBackup(ctx, backup.ReadBackIdleRepositories(ctx, c.Err))
 }
