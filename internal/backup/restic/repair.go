@@ -96,9 +96,10 @@ func (r *Repository) salvage(ctx context.Context, c *catalog, found error) error
 				ids = append(ids, fmt.Sprintf("%.8s", id))
 			}
 		}
-		return fmt.Errorf("%w: %s. That costs %s. All other states are whole. Put good copies of the damaged files into the store, "+
-			"or give the lost states up with 'restic forget %s'. Then run '%s' again",
-			folder.ErrDamaged, c.damage, prose.List(names, "and"), strings.Join(ids, " "), RepairCommand)
+		return fmt.Errorf("%w: %s. That costs %s, which are %d of %d states. The volume may still have the lost data: "+
+			"run 'restic repair packs' on the corrupt packs, which needs restic 0.17, make a backup with --force, and run '%s' again. "+
+			"Good copies of the files help too. Only if neither does, give the lost states up with 'restic forget %s', and repair again",
+			folder.ErrDamaged, c.damage, prose.List(names, "and"), len(names), len(c.states), RepairCommand, strings.Join(ids, " "))
 	}
 	err := r.removeUnusedDamage(ctx, c)
 	if err != nil {
