@@ -10,6 +10,7 @@ import (
 
 	"github.com/urbd/urbd/scripts/lab"
 	"github.com/urbd/urbd/scripts/test/interop/pair"
+	"github.com/urbd/urbd/ublk"
 )
 
 // A Primary crashes with a write that has reached only its own disk. Its meta data are converted to version 8, and kernel
@@ -46,6 +47,7 @@ func TestKernel_ConvertedCrashedPrimary(t *testing.T) {
 			must(t, p.A.Do("primary"))
 			must(t, p.A.Write(4<<20, pair.Aligned(4096)))
 			must(t, p.A.Restart())
+			deleteDeadDevice(t, p.A.Minor)
 			lone := pair.Aligned(4096)
 			copy(lone, "only on the disk of the Primary")
 			must(t, p.A.Poke(hot.From, lone))
@@ -64,4 +66,12 @@ func TestKernel_ConvertedCrashedPrimary(t *testing.T) {
 			}
 		})
 	}
+}
+
+// deleteDeadDevice removes the device of a killed daemon, as the crash of its machine would.
+func deleteDeadDevice(t *testing.T, id int) {
+	driver, err := ublk.NewController()
+	must(t, err)
+	defer driver.Close()
+	must(t, driver.Delete(t.Context(), id))
 }
