@@ -52,19 +52,24 @@ func (r *resource) useSums(v *volume, b *bind.Backing, plan *checksum.Plan) {
 	b.Data.NoteWritesBelow(plan.Area.Start)
 }
 
-// stopSums stores the seal SealWanted, and ends and erases the checksums if the disk has any. The disk offers as much as
-// before.
+// stopSums stores the seal SealWanted, and ends the checksums if the disk has any. The disk offers as much as before.
 func (r *resource) stopSums(v *volume, b *bind.Backing) control.Result {
-	if res := r.storeSeal(v, b, md.SealWanted, 0); !res.Succeeded() {
+	if res := r.storeSeal(v, b, md.SealWanted, 0); !res.Succeeded() || b.Sums == nil {
 		return res
 	}
-	if b.Sums != nil {
-		if err := r.currentEngine().StopSums(r.life, uint16(v.number)); err != nil {
-			return control.Fail(genl.ErrIntr, "%v", err)
-		}
-		b.Sums = nil
-		r.noteSums(v, 0)
-		b.Data.NoteWritesBelow(0)
+	if err := r.currentEngine().StopSums(r.life, uint16(v.number)); err != nil {
+		return control.Fail(genl.ErrIntr, "%v", err)
+	}
+	b.Sums = nil
+	r.noteSums(v, 0)
+	b.Data.NoteWritesBelow(0)
+	return control.OK()
+}
+
+// eraseSums is stopSums for a disk whose volume may grow over the checksums.
+func (r *resource) eraseSums(v *volume, b *bind.Backing) control.Result {
+	if res := r.stopSums(v, b); !res.Succeeded() {
+		return res
 	}
 	if err := b.MD.EraseSums(r.needsOf(v).Used); err != nil {
 		return control.Fail(genl.ErrIOMDDisk, "%v", err)
@@ -142,7 +147,7 @@ func (r *resource) fitSumsToResize(v *volume, b *bind.Backing, resize replicatio
 	if canMoveSums(b, area) {
 		return r.moveSums(v, b, resize)
 	}
-	return r.stopSums(v, b)
+	return r.eraseSums(v, b)
 }
 
 // sumsAreaOf returns what a capacity leaves for checksums. That area is empty if the volume may take all the room.
@@ -173,7 +178,7 @@ func (r *resource) moveSums(v *volume, b *bind.Backing, resize replication.Comma
 	r.noteSize(v, b)
 	if err := r.currentEngine().MoveSums(r.life, uint16(v.number), *plan); err != nil {
 		r.log.Warn().Err(err).Uint32("volume", v.number).Msg("the checksums could not be moved to the end of the disk, and begin anew")
-		return r.stopSums(v, b)
+		return r.eraseSums(v, b)
 	}
 	r.useSums(v, b, plan)
 	return r.storeSeal(v, b, md.Seal(plan.Seal), 0)
@@ -214,7 +219,7 @@ func (r *resource) giveUpSumsForPeer(x replication.Resize) {
 	if b.Sums != nil {
 		r.logSumsGivenUp(v)
 	}
-	if r.stopSums(v, b).Succeeded() && r.keepRoom(v, b, min(x.Size, b.Room())).Succeeded() {
+	if r.eraseSums(v, b).Succeeded() && r.keepRoom(v, b, min(x.Size, b.Room())).Succeeded() {
 		r.storeSeal(v, b, md.SealWanted, b.MD.Layout.MaxData)
 	}
 }

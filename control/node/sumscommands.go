@@ -148,7 +148,7 @@ func (r *resource) forgetSums(v *volume, b *bind.Backing) control.Result {
 	if b.Sums == nil {
 		return succeedWith("The disk keeps no checksums.")
 	}
-	res := r.stopSums(v, b)
+	res := r.stopSums(v, b) // The old checksums stay as hints, by which a corrupt copy is still told from a good one.
 	if res.Succeeded() {
 		res = r.resumeSums(v, b)
 	}
@@ -167,7 +167,7 @@ func (r *resource) removeSums(v *volume, b *bind.Backing) control.Result {
 		}
 		return succeedWith("The disk keeps no checksums.")
 	}
-	if res := r.stopSums(v, b); !res.Succeeded() {
+	if res := r.eraseSums(v, b); !res.Succeeded() {
 		return res
 	}
 	if res := r.storeSeal(v, b, md.SealDeclined, b.MD.Layout.MaxData); !res.Succeeded() {
