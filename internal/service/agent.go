@@ -152,6 +152,14 @@ func install(ctx context.Context, name string, s *servicefile.Service) error {
 	if !promoter.IsCandidate(r, s) && !promoter.IsHere(name) {
 		forSystemd = nil // Units of the same names are none of the service's business here.
 	}
+	// A node that has all of it stays ready to take over. Its promoter renews the fences, and stops stray units.
+	had, _ := servicefile.Read(name) // A file that cannot be read is replaced.
+	if forSystemd != nil && s.Mode == servicefile.Run && s.Equal(had) && promoter.HasUnitFiles(name, s) {
+		if err := systemd.Enable(ctx, promoter.Unit(name)); err != nil {
+			return err
+		}
+		return systemd.Start(ctx, promoter.Unit(name))
+	}
 	// The file comes first, so that an interrupted run is found and can be removed. A promoter starts nothing before
 	// systemd's files agree with it, and a mode that lets it start comes only after systemd has read them.
 	if !promoter.IsHere(name) {

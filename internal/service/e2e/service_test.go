@@ -239,6 +239,15 @@ func TestApplyAndDestroy(t *testing.T) {
 	delta.Sh("systemctl daemon-reload")
 	expect(t, alpha.Sh("urbdadm apply db alpha:/dev/sdb delta:/dev/sdb gamma:none"), "delta has got the service")
 	beta.Sh("test ! -e " + servicefile.Path(db) + "; systemctl start app; systemctl is-active app")
+
+	// A standby that has the service already is never marked as stopped, because it could not take over meanwhile.
+	written := "stat -c %y " + servicefile.Path(db)
+	was := delta.Sh(written)
+	alpha.Sh("urbdadm apply db alpha:/dev/sdb delta:/dev/sdb gamma:none")
+	alpha.Sh("urbdadm service db --unit app")
+	if now := delta.Sh(written); now != was {
+		t.Errorf("the standby's file of %s was written again at %s", was, now)
+	}
 	if now := invocation(alpha); now != before {
 		t.Fatalf("the unit was %q, and is %q", before, now)
 	}
