@@ -35,7 +35,8 @@ func (b *Backing) planSums(conf *replication.DiskConf) (err error) {
 	if b.WhyNoSums() != "" {
 		asked = append(asked, b.MD.Layout.MaxData)
 	}
-	hadSums := b.MD.Super.Seal.IsDrawn()
+	found := *b.MD // The seal that the disk came with decides how much may be erased.
+	hadSums := found.Super.Seal.IsDrawn()
 	if b.place.OffersSums && b.TakesOffer() {
 		b.MD.Super.Seal = md.SealWanted
 	}
@@ -43,7 +44,7 @@ func (b *Backing) planSums(conf *replication.DiskConf) (err error) {
 		return fmt.Errorf("store the seal of the checksums on %s: %w", b.Meta.Path(), err)
 	}
 	if b.Sums == nil && b.MD.Super.Seal == md.SealWanted {
-		if err := b.MD.EraseSums(b.MD.Super.EffectiveSize); err != nil {
+		if err := found.EraseSums(found.Super.EffectiveSize); err != nil {
 			return fmt.Errorf("give up the checksums on %s: %w", b.Meta.Path(), err)
 		}
 	}

@@ -113,8 +113,8 @@ func (f *File) label(size unit.Sector) (area checksum.Area, label checksum.Label
 }
 
 // EraseSums zeroes the checksums of a disk that gives them up, so that nothing of them is left where the volume may grow.
-// It does nothing without a label, or if their area has become a part of a volume of the given size. With a size of 0 it
-// erases only the label: such a disk has stored no checksum, and may have data anywhere.
+// It does nothing without a label, or if their area has become a part of a volume of the given size. It erases only the
+// label if the area may have data: with a size of 0, or without a seal, because an old dump may then have given the size.
 //
 // The label goes last, so that a later call completes what an interruption has left.
 func (f *File) EraseSums(size unit.Sector) error {
@@ -122,7 +122,7 @@ func (f *File) EraseSums(size unit.Sector) error {
 	if !ok {
 		return nil
 	}
-	if size != 0 {
+	if size != 0 && f.Super.Seal != md.NoSeal {
 		if err := f.zeroSparingly(area.Start, area.LabelAt()-area.Start); err != nil {
 			return fmt.Errorf("erasing the checksums: %w", err)
 		}
@@ -151,8 +151,14 @@ func (f *File) zeroSparingly(start, n uint64) (err error) {
 	return f.Device.Sync()
 }
 
-// eraseAnyLabel is for fresh meta data, which must not inherit the checksums of earlier ones.
-func (f *File) eraseAnyLabel() error { return f.EraseSums(f.Super.EffectiveSize) }
+// eraseAnyLabel is for fresh meta data, which must not inherit the checksums of earlier ones. Their size was typed, so
+// data may lie beyond it, and the rest of the area stays.
+func (f *File) eraseAnyLabel() error {
+	if _, _, hasLabel := f.label(f.Super.EffectiveSize); !hasLabel {
+		return nil
+	}
+	return f.EraseSums(0)
+}
 
 // CapacityForSums returns the bytes of the smallest device, from s.Capacity on, on which internal meta data of that shape
 // and checksums leave the given size for data. An error is that of a shape which has no layout.
