@@ -56,7 +56,8 @@ func (c *call) repairRecords(sb *md.Superblock) {
 	switch {
 	case c.opt.nodeID >= 0 && c.opt.nodeID != self:
 		fmt.Fprintf(c.stderr, "Node id %d of the meta data differs from --node-id=%d\n", self, c.opt.nodeID)
-	case self >= 0 && sb.Peers[self].BitmapUUID != 0:
+	case self < 0, sb.Peers[self].BitmapIndex >= 0: // A record with a slot is a peer's under a wrong id, which the attach refuses.
+	case sb.Peers[self].BitmapUUID != 0:
 		fmt.Fprintf(c.stderr, "Own peer slot %d has bitmap UUID 0x%016X, expected 0\n", self, sb.Peers[self].BitmapUUID)
 		sb.ClearOwnRecord(self)
 	}
