@@ -223,6 +223,7 @@ func TestConvertDumpKeepsTheMarks(t *testing.T) {
 	d.hasMarks("0-256", "", "512-768 37376-37503", "")
 	must(t, d.run(must(t, d.run(dump, "v08 convert-dump - --peers=4")).stdout, "v08 restore-md"))
 	d.hasMarks("512-520 37496-37503")
+	d.refuses(strings.Replace(dump, "bitmap-index 2;", "bitmap-index 9;", 1), "v08 convert-dump - --peers=4", "slot")
 }
 
 func TestRestoreWithOtherSlots(t *testing.T) {

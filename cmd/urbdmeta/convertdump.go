@@ -38,6 +38,9 @@ func (c *call) convertDump() error {
 }
 
 func (c *call) convertImageToV08(img *mdfile.Image) error {
+	if err := img.Super.CheckFields(); err != nil {
+		return refuseInvalidDump(err)
+	}
 	slot, err := c.slotForV08(&img.Super, "dump")
 	if err != nil {
 		return err
