@@ -11,7 +11,7 @@ import (
 )
 
 // harmless matches the verbs that change nothing.
-var harmless = regexp.MustCompile(`^(sh-.*|wait-.*|dump.*|show.*|status|health|doctor|look-at-disk|may-stop|hidden-commands|[cd]state|(peer-)?role|get-gi|` +
+var harmless = regexp.MustCompile(`^(sh-.*|wait-.*|convert-dump|dump.*|show.*|status|health|doctor|look-at-disk|may-stop|hidden-commands|[cd]state|(peer-)?role|get-gi|` +
 	`events2|proc-drbd|hexdump-superblock|verify-dump|read-dev-uuid|view|split-brain-image)$`)
 
 // handlers matches the verbs that only run a program of the administrator.
