@@ -1,4 +1,4 @@
-// Package pause has the sleep that a context can cut short.
+// Package pause has a sleep that a context can cut short, and the exponential backoff between retries.
 package pause
 
 import (
