@@ -16,7 +16,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/backup/restic"
 	"github.com/urbd/urbd/internal/view"
 )
@@ -24,19 +24,19 @@ import (
 // These are the refusals that a caller may want to tell apart.
 var (
 	// ErrBusy says that another sender has the folder.
-	ErrBusy = folder.ErrBusy
+	ErrBusy = model.ErrBusy
 	// ErrNotFit says that this node gives no view, has no quorum, or has older data than the folder. Another node may be fit.
 	ErrNotFit = errors.New("this node is not fit for a backup")
 	// ErrForeign says that the folder belongs to another volume.
-	ErrForeign = folder.ErrForeign
+	ErrForeign = model.ErrForeign
 	// ErrDamaged says that a state is not as it was stored.
-	ErrDamaged = folder.ErrDamaged
+	ErrDamaged = model.ErrDamaged
 	// ErrVanished says that the folder of the earlier backups is not there.
-	ErrVanished = folder.ErrVanished
+	ErrVanished = model.ErrVanished
 )
 
 // Keep says which states stay.
-type Keep = folder.Keep
+type Keep = model.Keep
 
 // Options describe one backup.
 type Options struct {
@@ -120,7 +120,7 @@ func (m metDamage) Unwrap() error { return m.error }
 
 // Run makes one backup. If that turns out to stand on damaged blocks of a folder, it makes a second one, which heals them.
 func Run(ctx context.Context, o Options) (Result, error) {
-	if err := folder.CheckSnapshotName(o.Snapshot); o.Snapshot != "" && err != nil {
+	if err := model.CheckSnapshotName(o.Snapshot); o.Snapshot != "" && err != nil {
 		return Result{}, err
 	}
 	for mends, mayHeal := 0, o.Place.Restic == ""; ; mends++ {
@@ -154,7 +154,7 @@ func (o Options) runOnce(ctx context.Context) (r Result, err error) {
 	err = o.run(ctx, w, known, &r)
 	r.Sent = sent(w)
 	switch {
-	case errors.Is(err, folder.ErrOlder), errors.Is(err, restic.ErrDoubted):
+	case errors.Is(err, model.ErrOlder), errors.Is(err, restic.ErrDoubted):
 		err = fmt.Errorf("%w: %w", ErrNotFit, err)
 	case errors.Is(err, ErrForeign), errors.Is(err, ErrDamaged):
 		r.Newest, r.Name = time.Time{}, "" // That state is no backup of this resource to rely on.
@@ -162,7 +162,7 @@ func (o Options) runOnce(ctx context.Context) (r Result, err error) {
 	return r, o.Place.explain(errors.Join(err, w.Close()))
 }
 
-func (o *Options) progressOf(step Step) folder.Progress {
+func (o *Options) progressOf(step Step) model.Progress {
 	return func(done, total int64) {
 		if o.Progress != nil && total > 0 {
 			o.Progress(step, done, total)

@@ -5,7 +5,7 @@ import (
 	"io"
 
 	"github.com/urbd/urbd/internal/backup/block"
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/view"
 )
 
@@ -21,7 +21,7 @@ type folderReader interface {
 // comparingReader is the Reader of a folder.
 type comparingReader struct{ folderReader }
 
-func (r comparingReader) Differences(ctx context.Context, volume int, present io.ReaderAt, base string, found func(block.Run), progress folder.Progress) error {
+func (r comparingReader) Differences(ctx context.Context, volume int, present io.ReaderAt, base string, found func(block.Run), progress model.Progress) error {
 	if base != "" {
 		return r.DifferencesTo(ctx, volume, base, func(run block.Run) error {
 			found(block.Run{First: run.First, Count: run.Count}) // A link sends them all as runs of zeroes.

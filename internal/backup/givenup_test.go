@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/view"
 )
 
@@ -14,7 +14,7 @@ import (
 func TestBackupGoesOnBehindAStateThatIsAhead(t *testing.T) {
 	onlyNewest := keep(Keep{Last: 1})
 	for _, forced := range []view.Lineage{{Current: 8}, {Current: 12, Ancestors: []uint64{8}}} {
-		for _, holder := range []string{folder.GivenUp, folder.Pin} {
+		for _, holder := range []string{model.GivenUp, model.Pin} {
 			nearAndFar(t, func(t *testing.T, p Place) {
 				lost, last := newNode(mib), newNode(mib)
 				lost.lineage, last.lineage = view.Lineage{Current: 10, Ancestors: []uint64{8}}, forced
@@ -23,7 +23,7 @@ func TestBackupGoesOnBehindAStateThatIsAhead(t *testing.T) {
 				last.crash() // Its views have other marks.
 				last.now = lost.now
 				last.write(0, 20, 3)
-				if holder == folder.GivenUp {
+				if holder == model.GivenUp {
 					_, err := p.Hold(t.Context(), ahead.Name, holder, io.Discard)
 					must(t, err)
 				} else if r := last.backUp(t, p, func(o *Options) { o.Force = true }); r.Pinned != ahead.Name {
@@ -31,7 +31,7 @@ func TestBackupGoesOnBehindAStateThatIsAhead(t *testing.T) {
 				}
 				for range 2 {
 					// The removed node is refused also before the first new state, and where it follows that by its generation.
-					if lost.now = last.now; holder == folder.GivenUp {
+					if lost.now = last.now; holder == model.GivenUp {
 						if _, err := lost.try(p); !errors.Is(err, ErrForeign) {
 							t.Errorf("the removed node gets %v", err)
 						}

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/urbd/urbd/internal/backup/block"
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 )
 
 // rot changes a block in a layer, wherever it is there.
@@ -89,15 +89,15 @@ func TestAttachmentsStayWithTheirState(t *testing.T) {
 		attach := func(size int) func(*Options) {
 			return func(o *Options) { o.Attachments = map[string][]byte{"r0.res": make([]byte, size)} }
 		}
-		n.backUp(t, p, attach(folder.MaxAttachments-100))
+		n.backUp(t, p, attach(model.MaxAttachments-100))
 		n.backUp(t, p)
-		if r, err := n.try(p, attach(4*folder.MaxAttachments)); err == nil || r.IsNew {
+		if r, err := n.try(p, attach(4*model.MaxAttachments)); err == nil || r.IsNew {
 			t.Error("the limit does not hold")
 		}
 		r, err := p.Open(t.Context(), "1", nil)
 		must(t, err)
 		defer r.Close()
-		if files, err := r.Attachments(); err != nil || len(files["r0.res"]) != folder.MaxAttachments-100 {
+		if files, err := r.Attachments(); err != nil || len(files["r0.res"]) != model.MaxAttachments-100 {
 			t.Errorf("%d files come back (%v)", len(files), err)
 		}
 	})

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/urbd/urbd/internal/backup/farcopy"
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/remote"
 )
 
@@ -43,7 +43,7 @@ func AtHome(h *farcopy.Home, isRepeated bool) (Place, error) {
 }
 
 // noteDamage lets health know of damaged snapshots, at which no unit looks unless a backup is repeated.
-func noteDamage(l folder.Listing) {
+func noteDamage(l model.Listing) {
 	var damaged []string
 	for _, s := range l.States {
 		if s.Damage != "" {

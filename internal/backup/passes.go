@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/folders"
 	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/view"
@@ -19,7 +19,7 @@ import (
 // pass in any case, because it is to have the data from when it was asked for.
 
 // send gives the folder all blocks of a state. It has a view open no longer than it reads from it.
-func (o *Options) send(ctx context.Context, w writer, status folder.Status, r *Result) error {
+func (o *Options) send(ctx context.Context, w writer, status model.Status, r *Result) error {
 	first, err := o.openView(status)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrNotFit, err)
@@ -30,7 +30,7 @@ func (o *Options) send(ctx context.Context, w writer, status folder.Status, r *R
 	}
 	if o.Force && status.Newest.IsAheadOf(volumesOf(first)) { // Its writes may exist nowhere else.
 		r.Pinned = status.Newest.Name()
-		_, err = o.Place.Hold(ctx, r.Pinned, folder.Pin, o.Stderr)
+		_, err = o.Place.Hold(ctx, r.Pinned, model.Pin, o.Stderr)
 	}
 	if err == nil {
 		err = o.pass(ctx, w, first, Copying, r)
@@ -69,7 +69,7 @@ func (o *Options) pass(ctx context.Context, w writer, v view.Source, step Step, 
 	if !info.HasQuorum {
 		return fmt.Errorf("%w: it has no quorum, so its data may be old. Run the backup on a node that has quorum", ErrNotFit)
 	}
-	q := folder.Request{Keep: o.Keep, Force: o.Force, AnyDate: o.AnyDate, Snapshot: o.Snapshot, IsUrgent: o.IsUrgent, Origin: o.Origin, Attachments: o.Attachments, IsSecondPass: step == CatchingUp,
+	q := model.Request{Keep: o.Keep, Force: o.Force, AnyDate: o.AnyDate, Snapshot: o.Snapshot, IsUrgent: o.IsUrgent, Origin: o.Origin, Attachments: o.Attachments, IsSecondPass: step == CatchingUp,
 		Resource: o.Resource, Node: o.Node, Time: info.Time.UTC(), Mark: info.Mark, FormerNames: kept.FormerNames(folders.VarLib, o.Resource)}
 	q.Volumes = volumesOf(v)
 	if err := w.Begin(ctx, q, o.progressOf(Checking)); err != nil {
@@ -86,9 +86,9 @@ func (o *Options) pass(ctx context.Context, w writer, v view.Source, step Step, 
 	return err
 }
 
-func volumesOf(v view.View) (all []folder.Volume) {
+func volumesOf(v view.View) (all []model.Volume) {
 	for _, volume := range v.Volumes() {
-		all = append(all, folder.Volume{Number: volume.Number(), Size: volume.Size(), Lineage: volume.Lineage()})
+		all = append(all, model.Volume{Number: volume.Number(), Size: volume.Size(), Lineage: volume.Lineage()})
 	}
 	return all
 }
@@ -98,14 +98,14 @@ func lacksChanges(v view.Volume) bool {
 	return !isKnown
 }
 
-func (o *Options) viewOptions(status folder.Status, since string) view.Options {
+func (o *Options) viewOptions(status model.Status, since string) view.Options {
 	// restic reads whole pieces, in an order of its own.
 	return view.Options{Resource: o.Resource, Scratch: o.Scratch, ScratchLimit: o.ScratchLimit, Follower: status.ID, Since: since,
 		Once: o.Place.Restic == "", GivesWay: true, IsUrgent: o.IsUrgent, Force: o.Force}
 }
 
 // openView opens a view whose changes are all that the folder lacks.
-func (o *Options) openView(status folder.Status) (view.Source, error) {
+func (o *Options) openView(status model.Status) (view.Source, error) {
 	since := ""
 	if status.Newest != nil && !o.Force {
 		since = status.Newest.Mark

@@ -13,6 +13,7 @@ import (
 	"github.com/urbd/urbd/internal/backup/farcopy"
 	"github.com/urbd/urbd/internal/backup/folder"
 	"github.com/urbd/urbd/internal/backup/link"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/pattern"
 )
 
@@ -103,14 +104,14 @@ type Reader interface {
 	// Differences calls found for runs that cover all blocks in which a volume differs from present. Unless base is empty, present
 	// is known to have the data of the state with that name, which spares most reads. present may be nil then, and the runs may be
 	// longer. A run of zeroes is a hole of the state that has not been compared.
-	Differences(ctx context.Context, volume int, present io.ReaderAt, base string, found func(block.Run), progress folder.Progress) error
+	Differences(ctx context.Context, volume int, present io.ReaderAt, base string, found func(block.Run), progress model.Progress) error
 }
 
 // stateReader has those methods of folder.Reader that every kind of place has.
 type stateReader interface {
-	State() folder.State
+	State() model.State
 	Attachments() (map[string][]byte, error)
-	Check(context.Context, folder.Progress) error
+	Check(context.Context, model.Progress) error
 	Read(ctx context.Context, volume int, take func(*block.Batch) error) error
 	Extent(ctx context.Context, volume int, run block.Run) (block.Run, error)
 	ReadRuns(ctx context.Context, volume int, runs []block.Run, take func(*block.Batch) error) error
@@ -172,7 +173,7 @@ func (p Place) Open(ctx context.Context, state string, stderr io.Writer) (Reader
 }
 
 // Do carries out an order. progress may be nil.
-func (p Place) Do(ctx context.Context, o folder.Order, progress folder.Progress, stderr io.Writer) (out folder.Outcome, err error) {
+func (p Place) Do(ctx context.Context, o model.Order, progress model.Progress, stderr io.Writer) (out model.Outcome, err error) {
 	if progress == nil {
 		progress = func(_, _ int64) {}
 	}
@@ -190,12 +191,12 @@ func (p Place) Do(ctx context.Context, o folder.Order, progress folder.Progress,
 		return out, p.explain(err)
 	}
 	// A unit has its own timeout for Watch, and begins no other look meanwhile. Tend and Repair report progress, and may flush for long.
-	isWatched := o.Task != folder.Watch && o.Task != folder.Tend && o.Task != folder.Repair
-	if o.Task == folder.Watch {
-		o.Task = folder.Look
+	isWatched := o.Task != model.Watch && o.Task != model.Tend && o.Task != model.Repair
+	if o.Task == model.Watch {
+		o.Task = model.Look
 	}
 	if !p.isFar() {
-		do := func(*watchedCall) (folder.Outcome, error) { return folder.Do(ctx, "", p.Path, o, progress) }
+		do := func(*watchedCall) (model.Outcome, error) { return folder.Do(ctx, "", p.Path, o, progress) }
 		if isWatched {
 			out, err = watched(&watchdog{}, do)
 		} else {
@@ -214,40 +215,40 @@ func (p Place) Do(ctx context.Context, o folder.Order, progress folder.Progress,
 }
 
 // List returns what the folder holds. It does not wait for a sender.
-func (p Place) List(ctx context.Context, stderr io.Writer) (folder.Listing, error) {
-	out, err := p.Do(ctx, folder.Order{Task: folder.Look}, nil, stderr)
+func (p Place) List(ctx context.Context, stderr io.Writer) (model.Listing, error) {
+	out, err := p.Do(ctx, model.Order{Task: model.Look}, nil, stderr)
 	return out.Listing, err
 }
 
 // Create makes the folder if it is missing, and returns its ID.
 func (p Place) Create(ctx context.Context, stderr io.Writer) (id string, _ error) {
-	out, err := p.Do(ctx, folder.Order{Task: folder.Create}, nil, stderr)
+	out, err := p.Do(ctx, model.Order{Task: model.Create}, nil, stderr)
 	return out.ID, err
 }
 
 // Hold keeps a state, which is named as for Open, until holder releases it. It works beside a sender.
-func (p Place) Hold(ctx context.Context, state, holder string, stderr io.Writer) (folder.State, error) {
-	out, err := p.Do(ctx, folder.Order{Task: folder.Hold, State: state, Holder: holder}, nil, stderr)
+func (p Place) Hold(ctx context.Context, state, holder string, stderr io.Writer) (model.State, error) {
+	out, err := p.Do(ctx, model.Order{Task: model.Hold, State: state, Holder: holder}, nil, stderr)
 	return out.State, err
 }
 
 // Release ends the hold of holder, if there is one. With "" it ends all holds of the state.
 func (p Place) Release(ctx context.Context, state, holder string, stderr io.Writer) error {
-	_, err := p.Do(ctx, folder.Order{Task: folder.Release, State: state, Holder: holder}, nil, stderr)
+	_, err := p.Do(ctx, model.Order{Task: model.Release, State: state, Holder: holder}, nil, stderr)
 	return err
 }
 
 // Suspect leaves the mark of a failed check, so that no state counts as whole until the next backup has read and healed them.
 func (p Place) Suspect(ctx context.Context, state string, stderr io.Writer) error {
-	_, err := p.Do(ctx, folder.Order{Task: folder.Suspect, State: state}, nil, stderr)
+	_, err := p.Do(ctx, model.Order{Task: model.Suspect, State: state}, nil, stderr)
 	return err
 }
 
 // Care says how a folder is tended.
-type Care = folder.Care
+type Care = model.Care
 
 // Tend reads states back and prunes, without a new state.
-func (p Place) Tend(ctx context.Context, care Care, stderr io.Writer) (folder.Listing, error) {
-	out, err := p.Do(ctx, folder.Order{Task: folder.Tend, Care: care}, nil, stderr)
+func (p Place) Tend(ctx context.Context, care Care, stderr io.Writer) (model.Listing, error) {
+	out, err := p.Do(ctx, model.Order{Task: model.Tend, Care: care}, nil, stderr)
 	return out.Listing, err
 }

@@ -7,7 +7,7 @@ import (
 	"iter"
 
 	"github.com/urbd/urbd/internal/backup/block"
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/view"
 )
 
@@ -19,7 +19,7 @@ const window = 16
 type sender struct {
 	w           blockWriter
 	from        view.Source
-	progress    folder.Progress
+	progress    model.Progress
 	done, total int64 // done has the bytes of the volumes that are behind.
 	read        int64 // These bytes have been read from the view.
 	spare       []*job

@@ -11,6 +11,7 @@ import (
 
 	"github.com/urbd/urbd/internal/backup/block"
 	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/proc/procfs"
 )
 
@@ -104,13 +105,13 @@ type localReader struct {
 	*watchdog
 }
 
-func (r localReader) State() folder.State { return r.reader.State() }
+func (r localReader) State() model.State { return r.reader.State() }
 
 func (r localReader) Attachments() (map[string][]byte, error) {
 	return watched(r.watchdog, func(*watchedCall) (map[string][]byte, error) { return r.reader.Attachments() })
 }
 
-func (r localReader) Check(ctx context.Context, progress folder.Progress) error {
+func (r localReader) Check(ctx context.Context, progress model.Progress) error {
 	return r.run(func(c *watchedCall) error {
 		report := guarded(c, func(bytes [2]int64) error {
 			progress(bytes[0], bytes[1])

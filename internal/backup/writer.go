@@ -9,17 +9,18 @@ import (
 	"github.com/urbd/urbd/internal/backup/block"
 	"github.com/urbd/urbd/internal/backup/folder"
 	"github.com/urbd/urbd/internal/backup/link"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/view"
 )
 
 // A writer adds one state to a place of any kind. Its methods are those of folder.Writer, except that Store takes a whole view.
 type writer interface {
-	Status() folder.Status
-	Verify(context.Context, folder.Progress) error
-	Begin(context.Context, folder.Request, folder.Progress) error
-	Store(context.Context, view.Source, folder.Progress) (read int64, _ error)
-	Commit(context.Context) (folder.State, error)
-	Prune(context.Context, folder.Progress) (folder.Pruned, error)
+	Status() model.Status
+	Verify(context.Context, model.Progress) error
+	Begin(context.Context, model.Request, model.Progress) error
+	Store(context.Context, view.Source, model.Progress) (read int64, _ error)
+	Commit(context.Context) (model.State, error)
+	Prune(context.Context, model.Progress) (model.Pruned, error)
 	Close() error
 }
 
@@ -48,15 +49,15 @@ func (o *Options) openWriter(ctx context.Context, known string) (writer, error) 
 
 // blockWriter is a folder.Writer here or on another machine.
 type blockWriter interface {
-	Status() folder.Status
-	Verify(context.Context, folder.Progress) error
+	Status() model.Status
+	Verify(context.Context, model.Progress) error
 	Alive() error
-	Begin(context.Context, folder.Request, folder.Progress) error
+	Begin(context.Context, model.Request, model.Progress) error
 	BeginVolume() (stored int64, err error)
 	Compare([]block.Run, block.Hash) ([]block.Hash, error)
 	Put(*block.Batch) error
-	Commit() (folder.State, error)
-	Prune(context.Context, folder.Progress) (folder.Pruned, error)
+	Commit() (model.State, error)
+	Prune(context.Context, model.Progress) (model.Pruned, error)
 	Close() error
 }
 
@@ -68,10 +69,10 @@ type folderWriter struct {
 	stderr io.Writer
 
 	snapshot string
-	state    folder.State
+	state    model.State
 }
 
-func (w *folderWriter) Begin(ctx context.Context, q folder.Request, progress folder.Progress) error {
+func (w *folderWriter) Begin(ctx context.Context, q model.Request, progress model.Progress) error {
 	if w.snapshot = q.Snapshot; w.snapshot != "" {
 		l, err := w.place.List(ctx, w.stderr)
 		if err == nil {
@@ -84,7 +85,7 @@ func (w *folderWriter) Begin(ctx context.Context, q folder.Request, progress fol
 	return w.blockWriter.Begin(ctx, q, progress)
 }
 
-func (w *folderWriter) Store(ctx context.Context, from view.Source, progress folder.Progress) (read int64, err error) {
+func (w *folderWriter) Store(ctx context.Context, from view.Source, progress model.Progress) (read int64, err error) {
 	s := &sender{w: w.blockWriter, from: from, progress: progress}
 	for _, v := range from.Volumes() {
 		s.total += v.Size()
@@ -97,16 +98,16 @@ func (w *folderWriter) Store(ctx context.Context, from view.Source, progress fol
 	return s.read, err
 }
 
-func (w *folderWriter) Commit(context.Context) (_ folder.State, err error) {
+func (w *folderWriter) Commit(context.Context) (_ model.State, err error) {
 	w.state, err = w.blockWriter.Commit()
 	return w.state, err
 }
 
 // Prune names only a state that it has read back whole.
-func (w *folderWriter) Prune(ctx context.Context, progress folder.Progress) (folder.Pruned, error) {
+func (w *folderWriter) Prune(ctx context.Context, progress model.Progress) (model.Pruned, error) {
 	left, err := w.blockWriter.Prune(ctx, progress)
 	if err == nil && left.Damage == "" && w.snapshot != "" {
-		if _, err = w.place.Hold(ctx, w.state.Name(), folder.SnapshotHolder(w.snapshot), w.stderr); err != nil {
+		if _, err = w.place.Hold(ctx, w.state.Name(), model.SnapshotHolder(w.snapshot), w.stderr); err != nil {
 			err = fmt.Errorf("it has not got its name: %w", err)
 		}
 	}

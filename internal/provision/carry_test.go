@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/urbd/urbd/control/config"
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/backup/setup"
 	"github.com/urbd/urbd/replication/md"
 )
@@ -73,8 +73,8 @@ func TestNewStart_EqualDisksSuffice(t *testing.T) {
 			for _, m := range p.members {
 				m.Disk.Size = size
 			}
-			p.stored = folder.Volume{Size: int64(roomOf(md.DefaultShape(md.Internal, size, 1)))}
-			p.start = &newStart{state: folder.State{Source: folder.Source{Volumes: []folder.Volume{p.stored}}}}
+			p.stored = model.Volume{Size: int64(roomOf(md.DefaultShape(md.Internal, size, 1)))}
+			p.start = &newStart{state: model.State{Source: model.Source{Volumes: []model.Volume{p.stored}}}}
 			expectError(t, "equal disks", p.checkDisks(), "")
 			p.members[0].Disk.Sector, p.mostSector = 4096, 512
 			expectError(t, "larger sectors", p.checkDisks(), "sectors of 4096 bytes")

@@ -11,7 +11,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/atomicfile"
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/backup/restore"
 	"github.com/urbd/urbd/internal/folders"
 	"github.com/urbd/urbd/internal/kept"
@@ -35,7 +35,7 @@ type startRequest struct {
 
 	// stepRestore has at most one of these.
 	Remember   *control.Restore `json:",omitempty"`
-	Open       []folder.Volume  `json:",omitempty"`
+	Open       []model.Volume   `json:",omitempty"`
 	Write      *writeRequest    `json:",omitempty"`
 	NotesStart bool             `json:",omitzero"` // The node notes that it has neither a backup nor messages yet.
 }
@@ -81,7 +81,7 @@ func (r *farResource) Remember(_ context.Context, next control.Restore) error {
 	return r.ask(startRequest{Remember: &next})
 }
 
-func (r *farResource) Open(_ context.Context, volumes []folder.Volume) (targets []restore.Target, _ error) {
+func (r *farResource) Open(_ context.Context, volumes []model.Volume) (targets []restore.Target, _ error) {
 	if err := r.ask(startRequest{Open: volumes}); err != nil {
 		return nil, err
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/config"
 	"github.com/urbd/urbd/internal/backup"
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/backup/restore"
 	"github.com/urbd/urbd/internal/backup/setup"
 	"github.com/urbd/urbd/internal/ondisk/signature"
@@ -36,7 +36,7 @@ type Origin struct {
 type newStart struct {
 	*Origin
 	from    backup.Reader
-	state   folder.State
+	state   model.State
 	setup   setup.Setup
 	carried []config.Setting
 
@@ -94,14 +94,14 @@ func (s *newStart) readSetup(spec *Spec) error {
 }
 
 // sectorOf returns the largest sector on which the data of a volume can be used, or 0 if that is not known.
-func (s *newStart) sectorOf(v folder.Volume, stderr io.Writer) uint32 {
+func (s *newStart) sectorOf(v model.Volume, stderr io.Writer) uint32 {
 	from, err := s.Place.Open(context.Background(), s.state.Name(), stderr) // A failed read ends a reader on another machine.
 	if err != nil {
 		return 0
 	}
 	stored := restore.View(context.Background(), from)
 	defer stored.Close()
-	found, _, _ := signature.Read(stored.Volumes()[slices.IndexFunc(s.state.Volumes, func(o folder.Volume) bool { return o.Number == v.Number })], uint64(v.Size))
+	found, _, _ := signature.Read(stored.Volumes()[slices.IndexFunc(s.state.Volumes, func(o model.Volume) bool { return o.Number == v.Number })], uint64(v.Size))
 	return found.Sector
 }
 

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/internal/provision/confedit"
 	"github.com/urbd/urbd/replication/unit"
@@ -39,9 +39,9 @@ type plan struct {
 
 	// The rest is for a new start.
 	start      *newStart
-	stored     folder.Volume // The volume of the state that the disks of members get.
-	mostSector uint32        // The largest sector on which its data can be used, or 0.
-	further    []*plan       // There is one for each further volume, with members of its own.
+	stored     model.Volume // The volume of the state that the disks of members get.
+	mostSector uint32       // The largest sector on which its data can be used, or 0.
+	further    []*plan      // There is one for each further volume, with members of its own.
 }
 
 // parts returns a plan for each volume.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/urbd/urbd/internal/backup/block"
 	"github.com/urbd/urbd/internal/backup/confined"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/pattern"
 	"github.com/urbd/urbd/internal/stored"
 )
@@ -52,16 +53,16 @@ func hashesPath(name string) string { return layersDir + "/" + name + ".hashes" 
 
 // catalog is the folder's table of contents. It is replaced as a whole.
 type catalog struct {
-	Format   int    `json:"format"`
-	ID       string `json:"id"` // It names the folder to the daemons, as view.Options.Follower.
-	Resource string `json:"resource"`
-	Keep     Keep   `json:"keep"`
+	Format   int        `json:"format"`
+	ID       string     `json:"id"` // It names the folder to the daemons, as view.Options.Follower.
+	Resource string     `json:"resource"`
+	Keep     model.Keep `json:"keep"`
 
-	States     []State      `json:"states"` // The oldest is first.
-	Layers     []layer      `json:"layers"` // A layer stands behind its parent.
-	Unfinished []unfinished `json:"unfinished,omitempty"`
-	Merging    string       `json:"merging,omitempty"` // The layer that may have got a part of its child's blocks.
-	LastLayer  int64        `json:"lastLayer"`         // The highest number in the name of a layer so far.
+	States     []model.State `json:"states"` // The oldest is first.
+	Layers     []layer       `json:"layers"` // A layer stands behind its parent.
+	Unfinished []unfinished  `json:"unfinished,omitempty"`
+	Merging    string        `json:"merging,omitempty"` // The layer that may have got a part of its child's blocks.
+	LastLayer  int64         `json:"lastLayer"`         // The highest number in the name of a layer so far.
 
 	IsTrusted bool     `json:"trusted,omitempty"` // It has been held against the files, and has had a checksum ever since.
 	ReadBack  readBack `json:"readBack,omitzero"` // It is zero in a catalog of 0.4.
@@ -101,9 +102,6 @@ func stampOf(dir *confined.Dir, l *layer) (stamp string, _ error) {
 	return stamp, nil
 }
 
-// ErrNoCatalog says that no backup has begun in a folder.
-var ErrNoCatalog = errors.New("it has no " + catalogFile + ", so it holds no backup. Check the name of the folder")
-
 // readStored reads a file with a checksum.
 func readStored(dir *confined.Dir, kind stored.Kind, name string, into any) error {
 	file, err := dir.Open(name)
@@ -119,7 +117,7 @@ func readStored(dir *confined.Dir, kind stored.Kind, name string, into any) erro
 	if refused, is := errors.AsType[*stored.Error](err); is && refused.IsOfLaterRelease {
 		refused.Next = "Install that release"
 	} else if is && !errors.Is(err, syscall.ESTALE) {
-		return fmt.Errorf("%w: %w", ErrDamaged, err)
+		return fmt.Errorf("%w: %w", model.ErrDamaged, err)
 	}
 	return err
 }
@@ -166,7 +164,7 @@ func fillReserve(dir *confined.Dir) error {
 }
 
 func refuseCatalog(why error) error {
-	return fmt.Errorf("%w: %w", ErrDamaged, catalogKind.Refuse(catalogFile, why))
+	return fmt.Errorf("%w: %w", model.ErrDamaged, catalogKind.Refuse(catalogFile, why))
 }
 
 // whileReplaced repeats the read of a file that a sender on another client of a share may be replacing. NFS then takes the open
@@ -174,7 +172,7 @@ func refuseCatalog(why error) error {
 func whileReplaced(read func() error) error {
 	const tries = 6
 	err := read()
-	for try := 1; try < tries && (isGone(err) || errors.Is(err, ErrDamaged)); try++ {
+	for try := 1; try < tries && (isGone(err) || errors.Is(err, model.ErrDamaged)); try++ {
 		err = read()
 	}
 	return err
@@ -189,7 +187,7 @@ func readCatalog(dir *confined.Dir) (*catalog, error) {
 	})
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, ErrNoCatalog
+		return nil, model.ErrNoCatalog
 	case err != nil:
 		return nil, err
 	case c.Format > guardedFormat:
@@ -270,7 +268,7 @@ func (c *catalog) write(dir *confined.Dir) error {
 	return dir.Sync(".")
 }
 
-func (c *catalog) newest() *State {
+func (c *catalog) newest() *model.State {
 	if len(c.States) == 0 {
 		return nil
 	}

@@ -7,11 +7,12 @@ import (
 
 	"github.com/urbd/urbd/internal/backup/block"
 	"github.com/urbd/urbd/internal/backup/confined"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/backup/qcow2"
 )
 
 // longestChain stops a reader of images that name each other in a circle.
-const longestChain = 2 * maxStates
+const longestChain = 2 * model.MaxStates
 
 // A chain is the layers of one volume of a state, from the top to the base.
 type chain []*layerFiles

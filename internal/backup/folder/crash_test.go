@@ -18,6 +18,7 @@ import (
 
 	"github.com/urbd/urbd/internal/backup/block"
 	"github.com/urbd/urbd/internal/backup/confined"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/backup/qcow2"
 )
 
@@ -56,14 +57,14 @@ func openDir(path string) *confined.Dir {
 }
 
 // store adds a state as a sender does. If stopAt is not 0, the sender goes away before that block.
-func store(dir *confined.Dir, c content, at time.Time, keep Keep, stopAt int64) (err error) {
+func store(dir *confined.Dir, c content, at time.Time, keep model.Keep, stopAt int64) (err error) {
 	w, err := NewWriter(dir)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, w.Close()) }()
 	err = errors.Join(w.Verify(context.Background(), noProgress),
-		w.Begin(context.Background(), Request{Keep: &keep, Resource: "r0", Time: at, Volumes: []Volume{{Size: c.size}}}, noProgress))
+		w.Begin(context.Background(), model.Request{Keep: &keep, Resource: "r0", Time: at, Volumes: []model.Volume{{Size: c.size}}}, noProgress))
 	if _, begun := w.BeginVolume(); err != nil || begun != nil {
 		return errors.Join(err, begun)
 	}
@@ -184,7 +185,7 @@ func checkWhole(path string, made map[time.Time]content, promised time.Time, wit
 func checkGoesOn(path string, made map[time.Time]content, at time.Time, withQEMU bool) error {
 	dir := openDir(path)
 	defer dir.Close()
-	if err := store(dir, made[at], at, Keep{Last: 1}, 0); err != nil {
+	if err := store(dir, made[at], at, model.Keep{Last: 1}, 0); err != nil {
 		return fmt.Errorf("the next backup: %w", err)
 	}
 	files, _ := filepath.Glob(path + "/*/*")
@@ -219,14 +220,14 @@ func TestPowerCutAtEveryStep(t *testing.T) {
 	shrunk.size = 1 << 30
 	life := []struct {
 		content content
-		keep    Keep
+		keep    model.Keep
 		stopAt  int64
 	}{
-		{first, Keep{Last: 9}, 33},
-		{first.with(2, 31, 1), Keep{Last: 9}, 0},                // The first copy goes on, and a part of it has changed.
-		{first.with(3, 63, 2).with(0, 30, 1), Keep{Last: 9}, 0}, // This state is merged into the base.
-		{grown, Keep{Last: 2}, 0},
-		{shrunk, Keep{Last: 1}, 0},
+		{first, model.Keep{Last: 9}, 33},
+		{first.with(2, 31, 1), model.Keep{Last: 9}, 0},                // The first copy goes on, and a part of it has changed.
+		{first.with(3, 63, 2).with(0, 30, 1), model.Keep{Last: 9}, 0}, // This state is merged into the base.
+		{grown, model.Keep{Last: 2}, 0},
+		{shrunk, model.Keep{Last: 1}, 0},
 	}
 	work, start := memoryDir(t), time.Date(2027, 1, 4, 0, 0, 0, 0, time.UTC)
 	dir := openDir(work + "/life")
@@ -289,13 +290,13 @@ func TestPowerCutAtEveryStep(t *testing.T) {
 
 // A far copy makes states for years, and must keep a bounded number that reach back as far as the rule says.
 func TestKeep(t *testing.T) {
-	keep := Keep{Last: 2, Hourly: 2, Daily: 3, Weekly: 2, Monthly: 2}
-	var states []State
+	keep := model.Keep{Last: 2, Hourly: 2, Daily: 3, Weekly: 2, Monthly: 2}
+	var states []model.State
 	end := time.Date(2027, 3, 10, 12, 10, 0, 0, time.UTC) // It is a Wednesday.
 	for at, number := end.AddDate(0, -2, 0), int64(1); !at.After(end); at, number = at.Add(5*time.Minute), number+1 {
-		states = append(states, State{Number: number, Time: at})
-		kept := keep.kept(states)
-		states = slices.DeleteFunc(states, func(s State) bool { return !kept[s.Number] })
+		states = append(states, model.State{Number: number, Time: at})
+		kept := keep.Kept(states)
+		states = slices.DeleteFunc(states, func(s model.State) bool { return !kept[s.Number] })
 	}
 	var got []string
 	for _, s := range states {
@@ -304,7 +305,7 @@ func TestKeep(t *testing.T) {
 	if want := []string{"02-28 23:55", "03-07 23:55", "03-08 23:55", "03-09 23:55", "03-10 11:55", "03-10 12:05", "03-10 12:10"}; !slices.Equal(got, want) {
 		t.Errorf("these states are kept: %v, want %v", got, want)
 	}
-	if kept := (Keep{}).kept(states); len(kept) != 1 || !kept[states[len(states)-1].Number] {
+	if kept := (model.Keep{}).Kept(states); len(kept) != 1 || !kept[states[len(states)-1].Number] {
 		t.Errorf("a rule of zeroes keeps %v", kept)
 	}
 }
@@ -319,7 +320,7 @@ func TestLongestChain(t *testing.T) {
 		t.Fatal(err)
 	}
 	top := ""
-	for i := range int64(maxStates) {
+	for i := range int64(model.MaxStates) {
 		c.blocks[i%256] = byte(i%255 + 1)
 		l, err := createLayer(dir, fmt.Sprintf("%d-0", i), top, c.size)
 		if err != nil {
@@ -331,7 +332,7 @@ func TestLongestChain(t *testing.T) {
 		}
 		top = l.Name
 	}
-	s := &State{Time: at, Volumes: []Volume{{Size: c.size, Layer: top}}}
+	s := &model.State{Time: at, Volumes: []model.Volume{{Size: c.size, Layer: top}}}
 	if err := errors.Join(new(catalog).publish(dir, s, nil), qemuCompares(path+"/"+s.Name()+"/volume0.qcow2", c)); err != nil {
 		t.Error(err)
 	}

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 
 	"github.com/urbd/urbd/internal/backup/confined"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/backup/qcow2"
 	"github.com/urbd/urbd/internal/stored"
 )
@@ -13,14 +14,13 @@ import (
 // A head is the image by which other programs open a volume of a state. It has the volume's size and no block. So a layer can
 // go on after its state has been removed, and a program that writes to a state spoils no other one.
 
-func headPath(dir string, v *Volume) string { return fmt.Sprintf("%s/volume%d.qcow2", dir, v.Number) }
-
-func headOf(v *Volume) qcow2.Header {
-	return qcow2.Header{Size: v.Size, Backing: "../" + imagePath(v.Layer)}
+func headPath(dir string, v *model.Volume) string {
+	return fmt.Sprintf("%s/volume%d.qcow2", dir, v.Number)
 }
 
-// MaxAttachments bounds the attachments of a state, in bytes. Each counts with its name, and with 16 bytes more.
-const MaxAttachments = 128 << 10
+func headOf(v *model.Volume) qcow2.Header {
+	return qcow2.Header{Size: v.Size, Backing: "../" + imagePath(v.Layer)}
+}
 
 const recordFile = "state.json"
 
@@ -29,13 +29,13 @@ var recordKind = stored.Kind{Limit: 1 << 20, Next: "The volumes of that state do
 // A record lies beside the heads. It has the state's attachments, and what is needed to make the catalog again.
 type record struct {
 	Folder      string            `json:"folder"`
-	Keep        Keep              `json:"keep"`
-	State       State             `json:"state"`
+	Keep        model.Keep        `json:"keep"`
+	State       model.State       `json:"state"`
 	Attachments map[string][]byte `json:"attachments,omitempty"`
 }
 
 // dirOf returns the folder that has the heads of a state.
-func dirOf(dir *confined.Dir, s *State) string {
+func dirOf(dir *confined.Dir, s *model.State) string {
 	if s.Renamed != "" && dir.Lacks(s.Name()) {
 		return s.Renamed
 	}
@@ -43,7 +43,7 @@ func dirOf(dir *confined.Dir, s *State) string {
 }
 
 // readAttachments returns nil for a state that 0.4 has stored.
-func readAttachments(dir *confined.Dir, s *State) (map[string][]byte, error) {
+func readAttachments(dir *confined.Dir, s *model.State) (map[string][]byte, error) {
 	var r record
 	path := dirOf(dir, s) + "/" + recordFile
 	switch err := readStored(dir, recordKind, path, &r); {
@@ -58,9 +58,9 @@ func readAttachments(dir *confined.Dir, s *State) (map[string][]byte, error) {
 }
 
 // publish makes the folder of a state whose layers are durable.
-func (c *catalog) publish(dir *confined.Dir, s *State, attachments map[string][]byte) error {
+func (c *catalog) publish(dir *confined.Dir, s *model.State, attachments map[string][]byte) error {
 	s.Attached = len(attachments)
-	text, err := recordKind.Encode(record{c.ID, c.Keep, State{Number: s.Number, Source: s.Source, Changed: s.Changed, Attached: s.Attached}, attachments})
+	text, err := recordKind.Encode(record{c.ID, c.Keep, model.State{Number: s.Number, Source: s.Source, Changed: s.Changed, Attached: s.Attached}, attachments})
 	if err != nil {
 		return err
 	}
@@ -107,7 +107,7 @@ func (h heads) close() {
 var errInUse = errors.New("the state is in use")
 
 // lockHeads checks that the heads of a state are unchanged, and locks them. A state is removed only under exclusive locks.
-func lockHeads(dir *confined.Dir, s *State, isExclusive bool) (h heads, err error) {
+func lockHeads(dir *confined.Dir, s *model.State, isExclusive bool) (h heads, err error) {
 	defer func() {
 		if err != nil {
 			h.close()
@@ -136,7 +136,7 @@ func lockHeads(dir *confined.Dir, s *State, isExclusive bool) (h heads, err erro
 	return h, nil
 }
 
-func checkHead(file *confined.File, v *Volume) error {
+func checkHead(file *confined.File, v *model.Volume) error {
 	image, err := qcow2.Open(file)
 	if err != nil {
 		return err

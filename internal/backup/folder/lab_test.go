@@ -13,6 +13,7 @@ import (
 
 	"github.com/urbd/urbd/internal/backup/block"
 	"github.com/urbd/urbd/internal/backup/confined"
+	"github.com/urbd/urbd/internal/backup/model"
 )
 
 // A lab is a folder with the volume that is backed up into it.
@@ -21,12 +22,12 @@ type lab struct {
 	path   string
 	dir    *confined.Dir
 	volume content
-	keep   Keep
+	keep   model.Keep
 	now    time.Time
 	made   map[time.Time]content
 }
 
-func newLab(t *testing.T, keep Keep) *lab {
+func newLab(t *testing.T, keep model.Keep) *lab {
 	l := &lab{T: t, path: memoryDir(t) + "/r0", volume: content{64 << 20, map[int64]byte{}}, keep: keep,
 		now: time.Date(2027, 1, 4, 0, 0, 0, 0, time.UTC), made: map[time.Time]content{}}
 	l.dir = openDir(l.path)
@@ -53,7 +54,7 @@ func (l *lab) backUp(fill byte, first, count int64) {
 	l.must(l.try(fill, first, count))
 }
 
-func (l *lab) do(o Order) Listing {
+func (l *lab) do(o model.Order) model.Listing {
 	l.Helper()
 	out, err := Do(l.Context(), "", l.path, o, noProgress)
 	l.must(err)
@@ -68,7 +69,7 @@ func (l *lab) nameOf(number int) string {
 }
 
 // restore compares a state with what it was made from. Wrong data end the test.
-func (l *lab) restore(s State) error {
+func (l *lab) restore(s model.State) error {
 	l.Helper()
 	r, err := NewReader(l.dir, s.Name())
 	if err != nil {
@@ -96,7 +97,7 @@ func (l *lab) restore(s State) error {
 func (l *lab) expect(want ...int64) {
 	l.Helper()
 	var got []int64
-	for _, s := range l.do(Order{}).States {
+	for _, s := range l.do(model.Order{}).States {
 		if s.Damage != "" {
 			got = append(got, -s.Number)
 			continue

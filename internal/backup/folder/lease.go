@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/internal/backup/confined"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/pattern"
 )
 
@@ -39,8 +40,8 @@ const (
 var leaseName = pattern.Lazy(`^sender-([0-9a-z]+)-[0-9A-Z]+$`)
 
 var (
-	errTaken   = fmt.Errorf("%w. Wait until that backup has ended", ErrBusy)
-	errEvicted = fmt.Errorf("%w, because this one has made no progress for %v. Repeat the command", ErrBusy, leaseTerm)
+	errTaken   = fmt.Errorf("%w. Wait until that backup has ended", model.ErrBusy)
+	errEvicted = fmt.Errorf("%w, because this one has made no progress for %v. Repeat the command", model.ErrBusy, leaseTerm)
 )
 
 // takeLease also guards all changes of dir, until the lease is released.
@@ -55,7 +56,7 @@ func takeLease(dir *confined.Dir) (*lease, error) {
 			dir.Guard = l.renew
 			return l, nil
 		}
-		if l.release(); !errors.Is(err, ErrBusy) || tries == 4 {
+		if l.release(); !errors.Is(err, model.ErrBusy) || tries == 4 {
 			return nil, err
 		}
 		time.Sleep(mathrand.N(50 * time.Millisecond)) // Two that have come at once have both stepped back.

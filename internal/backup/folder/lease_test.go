@@ -5,11 +5,13 @@ import (
 	"os"
 	"testing"
 	"time"
+
+	"github.com/urbd/urbd/internal/backup/model"
 )
 
 func (l *lab) expectBusy(want bool) {
 	l.Helper()
-	if isBusy, err := l.do(Order{}).IsBusy, l.try(1, 0, 1); isBusy != want || errors.Is(err, ErrBusy) != want || !want && err != nil {
+	if isBusy, err := l.do(model.Order{}).IsBusy, l.try(1, 0, 1); isBusy != want || errors.Is(err, model.ErrBusy) != want || !want && err != nil {
 		l.Fatalf("the folder is listed as busy: %v, want %v; a backup gives %v", isBusy, want, err)
 	}
 }
@@ -21,7 +23,7 @@ func (l *lab) age(name string) {
 // Only a file tells of a sender on another client of a share.
 func TestSenderWhoseLocksAreNotSeen(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, Keep{Last: 9})
+	l := newLab(t, model.Keep{Last: 9})
 	l.backUp(1, 0, 1)
 	l.must(os.WriteFile(l.path+"/sender-far-A", nil, 0o600))
 	l.expectBusy(true)
@@ -31,19 +33,19 @@ func TestSenderWhoseLocksAreNotSeen(t *testing.T) {
 
 func TestSenderWithoutProgressLosesTheFolder(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, Keep{Last: 9})
+	l := newLab(t, model.Keep{Last: 9})
 	l.backUp(1, 0, 1)
 	w := l.writer()
-	l.must(errors.Join(w.Verify(t.Context(), noProgress), w.Begin(t.Context(), Request{Resource: "r0", Time: l.now, Volumes: []Volume{{Size: 4096}}}, noProgress)))
+	l.must(errors.Join(w.Verify(t.Context(), noProgress), w.Begin(t.Context(), model.Request{Resource: "r0", Time: l.now, Volumes: []model.Volume{{Size: 4096}}}, noProgress)))
 	_, err := w.BeginVolume()
 	l.must(err)
 	l.expectBusy(true)
 	l.age(w.lease.name)
 	l.expectBusy(false)
-	if _, err := w.Commit(); !errors.Is(err, ErrBusy) {
+	if _, err := w.Commit(); !errors.Is(err, model.ErrBusy) {
 		t.Errorf("the sender that wakes up gets %v", err)
 	}
-	if err := w.dir.Remove(layersDir); !errors.Is(err, ErrBusy) {
+	if err := w.dir.Remove(layersDir); !errors.Is(err, model.ErrBusy) {
 		t.Errorf("a change in the middle of a step gets %v", err)
 	}
 	l.must(w.Close())

@@ -8,6 +8,7 @@ import (
 
 	"github.com/urbd/urbd/internal/backup/block"
 	"github.com/urbd/urbd/internal/backup/confined"
+	"github.com/urbd/urbd/internal/backup/model"
 )
 
 // A layer that is the top of no state is merged with its child. That frees the blocks which the child hides, and shortens the
@@ -17,7 +18,7 @@ import (
 // retryAfter is for how long a merge is put off.
 const retryAfter = time.Hour
 
-func (w *Writer) mergeUnused(progress Progress) error {
+func (w *Writer) mergeUnused(progress model.Progress) error {
 	c := w.catalog
 	for {
 		used := c.usedLayers()
@@ -33,7 +34,7 @@ func (w *Writer) mergeUnused(progress Progress) error {
 	}
 }
 
-func (w *Writer) merge(name string, progress Progress) error {
+func (w *Writer) merge(name string, progress model.Progress) error {
 	c := w.catalog
 	parent, child := c.layer(name), c.childOf(name)
 	fits, err := w.hasRoomToMerge(parent, child)
@@ -143,7 +144,7 @@ func (w *Writer) freeHidden(l, above *layer) error {
 // an interrupted merge is just repeated.
 //
 // isWatched is false in that case: the layer's stamp then cannot tell our writes from those of somebody else.
-func (w *Writer) finishMerge(isWatched bool, progress Progress) error {
+func (w *Writer) finishMerge(isWatched bool, progress model.Progress) error {
 	c := w.catalog
 	parent, child := *c.layer(c.Merging), c.childOf(c.Merging)
 	isWatched = isWatched && w.isAsLeft(&parent, child)
@@ -217,7 +218,7 @@ func (w *Writer) undoCopy(child string, parent *layer) error {
 }
 
 // copyDown copies the hashes as they are stored, so a block that has rotted is still found afterwards.
-func (w *Writer) copyDown(child string, parent layer, progress Progress) error {
+func (w *Writer) copyDown(child string, parent layer, progress model.Progress) error {
 	from, err := readLayer(w.dir, child)
 	if err != nil {
 		return err

@@ -11,14 +11,12 @@ import (
 	"syscall"
 
 	"github.com/urbd/urbd/internal/backup/confined"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/pattern"
 )
 
 // A note is an empty file beside the catalog, whose name says something of a state. So it takes no room, cannot be damaged,
 // and is made while a sender has the folder.
-
-// Pin is the holder of the states that the user has pinned.
-const Pin = "pin"
 
 var (
 	holderName = pattern.Lazy(`^[A-Za-z0-9_.@-]{1,128}$`)
@@ -26,8 +24,10 @@ var (
 	backedBy   = pattern.Lazy(`\.\./` + layersDir + `/([0-9]+-[0-9]+)\.qcow2`)
 )
 
-func holdName(s *State, holder string) string { return fmt.Sprintf("hold-%d-%s", s.Number, holder) }
-func suspectName(s *State) string             { return fmt.Sprintf("suspect-%d", s.Number) }
+func holdName(s *model.State, holder string) string {
+	return fmt.Sprintf("hold-%d-%s", s.Number, holder)
+}
+func suspectName(s *model.State) string { return fmt.Sprintf("suspect-%d", s.Number) }
 
 // noted returns the number of the state that a note is about.
 func noted(name string) (number int64, holder string, isNote bool) {
@@ -39,8 +39,8 @@ func noted(name string) (number int64, holder string, isNote bool) {
 	return number, match[3], true
 }
 
-func (c *catalog) state(number int64) *State {
-	return find(c.States, func(s State) bool { return s.Number == number })
+func (c *catalog) state(number int64) *model.State {
+	return find(c.States, func(s model.State) bool { return s.Number == number })
 }
 
 // readNotes fills in what the names in the folder say of the states.
@@ -94,7 +94,7 @@ func (c *catalog) noteRenamed(dir *confined.Dir, name string) error {
 		}
 		match := backedBy().FindSubmatch(start)
 		for i := 0; match != nil && i < len(c.States); i++ {
-			if s := &c.States[i]; slices.ContainsFunc(s.Volumes, func(v Volume) bool { return v.Layer == string(match[1]) }) {
+			if s := &c.States[i]; slices.ContainsFunc(s.Volumes, func(v model.Volume) bool { return v.Layer == string(match[1]) }) {
 				s.Renamed = name
 			}
 		}
@@ -115,17 +115,17 @@ func makeNote(dir *confined.Dir, name string) error {
 	})
 }
 
-func chooseIn(dir *confined.Dir, word string) (State, error) {
+func chooseIn(dir *confined.Dir, word string) (model.State, error) {
 	c, err := readCatalog(dir)
 	if err != nil {
-		return State{}, err
+		return model.State{}, err
 	}
-	return Choose(c.States, word)
+	return model.Choose(c.States, word)
 }
 
 // hold looks at the catalog after it has made its note, and dropStates at the notes after it has written the catalog. So one of
 // them sees the other.
-func hold(dir *confined.Dir, s State, holder string) error {
+func hold(dir *confined.Dir, s model.State, holder string) error {
 	if !holderName().MatchString(holder) {
 		return fmt.Errorf("%.64q cannot hold a state: a name has up to 128 letters, digits and signs of _.@-", holder)
 	}
@@ -140,7 +140,7 @@ func hold(dir *confined.Dir, s State, holder string) error {
 }
 
 // release ends the hold of one holder, or with "" those of all.
-func release(dir *confined.Dir, s State, holder string) error {
+func release(dir *confined.Dir, s model.State, holder string) error {
 	for _, h := range s.Holds {
 		if holder == "" || holder == h {
 			if err := dir.Remove(holdName(&s, h)); err != nil {

@@ -7,70 +7,34 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/internal/backup/confined"
+	"github.com/urbd/urbd/internal/backup/model"
 )
-
-// A Task is something that is done to a folder without a volume.
-type Task string
-
-// These are all tasks. Only Tend and Repair need the folder for themselves.
-const (
-	Look    Task = ""        // It changes nothing.
-	Watch   Task = "watch"   // It is Look, where IsBusy costs so much that Look leaves it out. A folder is never asked for it.
-	Create  Task = "create"  // It makes the folder and its catalog, if they are missing.
-	Hold    Task = "hold"    // The state stays until Holder releases it.
-	Release Task = "release" // It ends the hold of Holder, or all holds if that is empty.
-	Suspect Task = "suspect" // A check of the state has failed. The next backup reads all states, and heals.
-	Tend    Task = "tend"    // It reads states back and prunes, as Care says.
-	Repair  Task = "repair"  // It makes a damaged or missing catalog again.
-)
-
-// Care says how a folder is tended.
-type Care struct {
-	Keep     *Keep `json:"keep"`     // If it is not nil, it is the folder's rule from now on.
-	ReadBack int64 `json:"readBack"` // About so many bytes of the states are read, from where that has stopped.
-	Frees    bool  `json:"frees"`    // An interrupted first copy is given up, and merges that were put off are tried.
-}
-
-// An Order is a task with its arguments.
-type Order struct {
-	Task     Task   `json:"task"`
-	State    string `json:"state"` // It is as for Choose.
-	Holder   string `json:"holder"`
-	Resource string `json:"resource"` // Repair gives this name to the states that 0.4 has stored.
-	Care     Care   `json:"care"`
-}
-
-// An Outcome is the folder after an order.
-type Outcome struct {
-	Listing
-	State State `json:"state,omitzero"` // It is the state that the order has named, as it was before.
-}
 
 // Do carries out an order in the folder at a path, as in confined.OpenDir.
-func Do(ctx context.Context, base, path string, o Order, progress Progress) (out Outcome, _ error) {
-	dir, err := confined.OpenDir(base, path, o.Task == Create)
+func Do(ctx context.Context, base, path string, o model.Order, progress model.Progress) (out model.Outcome, _ error) {
+	dir, err := confined.OpenDir(base, path, o.Task == model.Create)
 	if err != nil {
 		return out, err
 	}
 	defer dir.Close()
-	if o.Task == Hold || o.Task == Release || o.Task == Suspect {
+	if o.Task == model.Hold || o.Task == model.Release || o.Task == model.Suspect {
 		if out.State, err = chooseIn(dir, o.State); err != nil {
 			return out, err
 		}
 	}
 	switch o.Task {
-	case Look:
-	case Create:
+	case model.Look:
+	case model.Create:
 		err = create(dir)
-	case Hold:
+	case model.Hold:
 		err = hold(dir, out.State, o.Holder)
-	case Release:
+	case model.Release:
 		err = release(dir, out.State, o.Holder)
-	case Suspect:
+	case model.Suspect:
 		err = makeNote(dir, suspectName(&out.State))
-	case Tend:
+	case model.Tend:
 		err = tend(ctx, dir, o.Care, progress)
-	case Repair:
+	case model.Repair:
 		err = repair(dir, o.Resource)
 	default:
 		err = fmt.Errorf("the task %.64q is not known here. Install the same release of urbd on both sides", o.Task)
@@ -86,21 +50,21 @@ func create(dir *confined.Dir) error {
 		w, err := NewWriter(dir)
 		if err == nil {
 			return w.Close()
-		} else if !errors.Is(err, ErrBusy) || tries == 10 { // A sender that has just come makes the catalog first.
+		} else if !errors.Is(err, model.ErrBusy) || tries == 10 { // A sender that has just come makes the catalog first.
 			return err
 		}
 	}
 	return nil
 }
 
-func tend(ctx context.Context, dir *confined.Dir, care Care, progress Progress) (err error) {
+func tend(ctx context.Context, dir *confined.Dir, care model.Care, progress model.Progress) (err error) {
 	if care.Keep != nil {
 		if err := care.Keep.Check(); err != nil {
 			return err
 		}
 	}
 	if dir.Lacks(catalogFile) {
-		return ErrNoCatalog
+		return model.ErrNoCatalog
 	}
 	w, err := NewWriter(dir)
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"syscall"
 
 	"github.com/urbd/urbd/internal/backup/confined"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/backup/qcow2"
 )
 
@@ -37,9 +38,9 @@ func (w *Writer) recover() error {
 		}
 	}
 	// An administrator has removed these states. The next pruning frees the room of those that nobody needs.
-	isRemoved := func(s State) bool { return w.dir.Lacks(dirOf(w.dir, &s)) }
+	isRemoved := func(s model.State) bool { return w.dir.Lacks(dirOf(w.dir, &s)) }
 	for i := range c.States {
-		if s := &c.States[i]; (s == c.newest() || s.isHeld()) && isRemoved(*s) {
+		if s := &c.States[i]; (s == c.newest() || s.IsHeld()) && isRemoved(*s) {
 			if err := withReserve(w.dir, func() error { return c.publish(w.dir, s, nil) }); err != nil {
 				return err
 			}
@@ -107,7 +108,7 @@ func (c *catalog) checkAgainst(dir *confined.Dir) error {
 		return err
 	}
 	for _, name := range names {
-		isRenamed := slices.ContainsFunc(c.States, func(s State) bool { return s.Renamed == name })
+		isRenamed := slices.ContainsFunc(c.States, func(s model.State) bool { return s.Renamed == name })
 		if stateName().MatchString(name) && (numberOf(name) > c.nextNumber() && !isRenamed || isRenamed && !c.IsTrusted) {
 			return refuseCatalog(fmt.Errorf("it does not list %s", name))
 		}
@@ -232,7 +233,7 @@ func (w *Writer) takeBack() (err error) {
 	return w.sweep()
 }
 
-func (w *Writer) prune(ctx context.Context, progress Progress) error {
+func (w *Writer) prune(ctx context.Context, progress model.Progress) error {
 	c := w.catalog
 	if err := c.readNotes(w.dir); err != nil {
 		return err
@@ -278,7 +279,7 @@ func (w *Writer) dropStates() error {
 		}
 	}
 	for isListed, isSettled := true, false; !isSettled; isListed = false {
-		c.States = slices.DeleteFunc(slices.Clone(states), func(s State) bool { return !needed[s.Number] })
+		c.States = slices.DeleteFunc(slices.Clone(states), func(s model.State) bool { return !needed[s.Number] })
 		isRead := c.usedLayers()
 		for _, l := range slices.Backward(layers) {
 			isRead[l.Parent] = isRead[l.Parent] || isRead[l.Name]
@@ -296,7 +297,7 @@ func (w *Writer) dropStates() error {
 		}
 		isSettled = true
 		for _, s := range states {
-			if s.isHeld() && !needed[s.Number] {
+			if s.IsHeld() && !needed[s.Number] {
 				needed[s.Number], isSettled = true, false
 			}
 		}

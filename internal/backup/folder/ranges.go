@@ -7,21 +7,19 @@ import (
 	"sync"
 
 	"github.com/urbd/urbd/internal/backup/block"
+	"github.com/urbd/urbd/internal/backup/model"
 )
 
 // This file reads a state in any order.
 
 var rangeBuffers = sync.Pool{New: func() any { return new([block.PerBatch * block.Size]byte) }}
 
-// MaxRuns bounds the runs of one ReadRuns.
-const MaxRuns = 2048
-
 // ReadRuns is Read for the blocks of some runs, which ascend and do not touch. If take is nil, the blocks are only checked.
 //
 // The first call for a volume holds all its stored hashes against the state's sum, which reads a 128th of the volume's size. So a
 // block that a layer has lost does not pass for zeroes or for older data. Blocks that DifferencesTo has found need no such check.
 func (r *Reader) ReadRuns(ctx context.Context, volume int, runs []block.Run, take func(*block.Batch) error) error {
-	if len(runs) == 0 || len(runs) > MaxRuns {
+	if len(runs) == 0 || len(runs) > model.MaxRuns {
 		return fmt.Errorf("%d runs of blocks cannot be read at once", len(runs))
 	}
 	for i, run := range runs {
@@ -92,14 +90,14 @@ func (r *Reader) withChain(ctx context.Context, volume int, run block.Run, do fu
 		delete(r.chains, volume)
 		err = try()
 	}
-	if errors.Is(err, ErrDamaged) {
+	if errors.Is(err, model.ErrDamaged) {
 		err = fmt.Errorf("%s, volume %d: %w", r.state.Name(), volume, err)
 	}
 	return r.unlessRemoved(err)
 }
 
 // checkedChain returns the layers of a volume, which stay open until Close.
-func (r *Reader) checkedChain(ctx context.Context, v *Volume) (layers chain, err error) {
+func (r *Reader) checkedChain(ctx context.Context, v *model.Volume) (layers chain, err error) {
 	if layers, isOpen := r.chains[v.Number]; isOpen {
 		return layers, nil
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/urbd/urbd/internal/backup/block"
 	"github.com/urbd/urbd/internal/backup/confined"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/backup/qcow2"
 )
 
@@ -34,7 +35,7 @@ func (r readBack) due(now time.Time) int64 {
 }
 
 // readBack reads the states that have never been read, and about so many bytes of the others.
-func (w *Writer) readBack(ctx context.Context, bytes int64, progress Progress) error {
+func (w *Writer) readBack(ctx context.Context, bytes int64, progress model.Progress) error {
 	c := w.catalog
 	unread, mayInherit := map[int64]bool{}, false
 	for i, s := range c.States {
@@ -64,7 +65,7 @@ func (w *Writer) readBack(ctx context.Context, bytes int64, progress Progress) e
 }
 
 // readAdditions reads what some states add to those before them. If that is damaged, it reads all states to see which are hit.
-func (w *Writer) readAdditions(ctx context.Context, numbers map[int64]bool, progress Progress) (isWhole bool, _ error) {
+func (w *Writer) readAdditions(ctx context.Context, numbers map[int64]bool, progress model.Progress) (isWhole bool, _ error) {
 	if len(numbers) == 0 {
 		return true, nil
 	}
@@ -80,7 +81,7 @@ func (w *Writer) readAdditions(ctx context.Context, numbers map[int64]bool, prog
 }
 
 // readAll reads every stored block once, and notes of each state whether it is whole.
-func (w *Writer) readAll(ctx context.Context, progress Progress) error {
+func (w *Writer) readAll(ctx context.Context, progress model.Progress) error {
 	c, s := w.catalog, w.newSurvey(ctx, progress)
 	for i := range c.Layers {
 		c.Layers[i].Stamp, _ = stampOf(w.dir, &c.Layers[i]) // The survey finds a file that is missing.
@@ -118,7 +119,7 @@ func (c *catalog) endPass() {
 }
 
 // readOn goes on with the pass. At its end it holds all tables against the sums, which reads the hashes and no block.
-func (w *Writer) readOn(ctx context.Context, bytes int64, progress Progress) error {
+func (w *Writer) readOn(ctx context.Context, bytes int64, progress model.Progress) error {
 	const window = 32 * qcow2.ClusterBlocks
 	c, s := w.catalog, w.newSurvey(ctx, progress)
 	defer s.mark()
@@ -169,7 +170,7 @@ func (w *Writer) readOn(ctx context.Context, bytes int64, progress Progress) err
 type survey struct {
 	*Writer
 	ctx                context.Context
-	progress           Progress
+	progress           model.Progress
 	only               map[int64]bool // If it is not nil, only what these states add is read.
 	withData, withSums bool
 	done, total        int64 // They are in bytes.
@@ -193,14 +194,14 @@ const mostRotten = 1 << 16
 
 // A part is what one volume of a state adds to the state below it in its chain.
 type part struct {
-	state         *State
-	volume, below *Volume // below is nil at the bottom of a chain.
+	state         *model.State
+	volume, below *model.Volume // below is nil at the bottom of a chain.
 	listed        []*layer
 	own, rest     chain
 	unopened      error
 }
 
-func (w *Writer) newSurvey(ctx context.Context, progress Progress) *survey {
+func (w *Writer) newSurvey(ctx context.Context, progress model.Progress) *survey {
 	s := &survey{Writer: w, ctx: ctx, progress: progress, withData: true, withSums: true, damage: map[int64]error{}, newest: map[int]finding{},
 		pile: pile{room: make([]byte, block.PerBatch*block.Size)}}
 	for _, state := range w.catalog.States {
@@ -213,12 +214,12 @@ func (w *Writer) newSurvey(ctx context.Context, progress Progress) *survey {
 func (s *survey) mark() {
 	for number, err := range s.damage {
 		state := s.catalog.state(number)
-		state.Whole, state.Damage = time.Time{}, strings.TrimPrefix(err.Error(), ErrDamaged.Error()+": ")
+		state.Whole, state.Damage = time.Time{}, strings.TrimPrefix(err.Error(), model.ErrDamaged.Error()+": ")
 	}
 }
 
 // checkFolderOf looks at the files in the folder of a state.
-func checkFolderOf(dir *confined.Dir, s *State) error {
+func checkFolderOf(dir *confined.Dir, s *model.State) error {
 	heads, err := lockHeads(dir, s, false)
 	if err == nil {
 		heads.close()
@@ -244,7 +245,7 @@ func (s *survey) readWhole() error {
 
 // eachVolume opens the layers of one volume at a time, and calls do with its parts from the oldest state to the newest.
 func (s *survey) eachVolume(do func(number int, parts []part, all chain) error) error {
-	byVolume, tops := map[int][]part{}, map[string]*Volume{}
+	byVolume, tops := map[int][]part{}, map[string]*model.Volume{}
 	for i := range s.catalog.States {
 		state := &s.catalog.States[i]
 		for j := range state.Volumes {
@@ -268,7 +269,7 @@ func (s *survey) eachVolume(do func(number int, parts []part, all chain) error) 
 	return nil
 }
 
-func (s *survey) open(p *part, tops map[string]*Volume, opened map[string]*layerFiles) {
+func (s *survey) open(p *part, tops map[string]*model.Volume, opened map[string]*layerFiles) {
 	for i, l := range s.catalog.chainOf(p.volume.Layer) {
 		if i > 0 && p.below == nil {
 			p.below = tops[l.Name]
@@ -317,7 +318,7 @@ func readListed(dir *confined.Dir, listed *layer) (_ *layerFiles, err error) {
 // readParts reads the blocks between from and to. A state inherits the damage of the one below it, but for the blocks that it
 // has anew.
 func (s *survey) readParts(parts []part, from, to int64) error {
-	findings := map[*Volume]finding{}
+	findings := map[*model.Volume]finding{}
 	for _, p := range parts {
 		f := findings[p.below]
 		delete(findings, p.below)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/urbd/urbd/internal/backup/block"
 	"github.com/urbd/urbd/internal/backup/confined"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/backup/qcow2"
 )
 
@@ -35,7 +36,7 @@ func TestDamageIsFoundAndHealed(t *testing.T) {
 		}, []int64{1, -2, -3}, 51},
 	} {
 		t.Run(name, func(t *testing.T) {
-			l := newLab(t, Keep{Last: 9})
+			l := newLab(t, model.Keep{Last: 9})
 			l.backUp(1, 0, 10)
 			l.backUp(2, 9, 42)
 			c.damage(l)
@@ -44,11 +45,11 @@ func TestDamageIsFoundAndHealed(t *testing.T) {
 			l.expect(c.found...)
 			l.backUp(3, 0, 1)
 			l.expect(append(c.found, 4)...)
-			if whole := l.do(Order{}).LastWhole(); whole.Number != 4 || whole.Changed != c.blocks*block.Size {
+			if whole := l.do(model.Order{}).LastWhole(); whole.Number != 4 || whole.Changed != c.blocks*block.Size {
 				t.Errorf("the last whole state is %+v", whole)
 			}
 			l.must(qemuCompares(l.path+"/"+l.nameOf(4)+"/volume0.qcow2", l.volume))
-			l.keep = Keep{Last: 1}
+			l.keep = model.Keep{Last: 1}
 			l.backUp(4, 1, 1)
 			if l.expect(5); len(l.catalog().Layers) != 1 {
 				t.Errorf("these layers are left: %v", l.catalog().Layers)
@@ -59,48 +60,48 @@ func TestDamageIsFoundAndHealed(t *testing.T) {
 
 // The pass has not come to the block, and the state is due to go.
 func TestLastWholeStateOutlivesTheRule(t *testing.T) {
-	l := newLab(t, Keep{Last: 2})
+	l := newLab(t, model.Keep{Last: 2})
 	l.backUp(1, 0, 4)
 	l.backUp(2, 4, 4)
 	l.rot(2, 5)
-	l.do(Order{Task: Tend, Care: Care{Keep: &Keep{Last: 1}}})
+	l.do(model.Order{Task: model.Tend, Care: model.Care{Keep: &model.Keep{Last: 1}}})
 	l.expect(1, -2)
-	if whole := l.do(Order{}).LastWhole(); whole.Number != 1 || l.catalog().Format != guardedFormat {
+	if whole := l.do(model.Order{}).LastWhole(); whole.Number != 1 || l.catalog().Format != guardedFormat {
 		t.Errorf("the last whole state is %+v, and 0.4 must not prune it", whole)
 	}
-	l.keep = Keep{Last: 1}
+	l.keep = model.Keep{Last: 1}
 	l.backUp(3, 0, 1)
 	l.expect(3)
 }
 
 func TestFailedCheckLeavesItsMark(t *testing.T) {
-	l := newLab(t, Keep{Last: 9})
+	l := newLab(t, model.Keep{Last: 9})
 	l.backUp(1, 0, 4)
 	l.backUp(2, 4, 4)
 	l.rot(1, 1)
 	w := l.writer()
-	if listing := l.do(Order{Task: Suspect, State: "1"}); listing.LastWhole() != nil {
+	if listing := l.do(model.Order{Task: model.Suspect, State: "1"}); listing.LastWhole() != nil {
 		t.Errorf("a state counts as whole: %+v", listing)
 	}
 	l.must(w.Close())
 	l.backUp(3, 9, 1)
 	l.expect(-1, -2, 3)
 
-	l.do(Order{Task: Suspect}) // This check has failed for a reason that has passed.
+	l.do(model.Order{Task: model.Suspect}) // This check has failed for a reason that has passed.
 	l.backUp(4, 9, 1)
 	l.expect(-1, -2, 3, 4)
 }
 
 // Merges and new states do not set the pass back, and each step reads little.
 func TestReadBackIsBounded(t *testing.T) {
-	l := newLab(t, Keep{Last: 1})
+	l := newLab(t, model.Keep{Last: 1})
 	for i := range int64(4) {
 		l.volume = l.volume.with(1, i*4096, 2)
 	}
 	l.backUp(1, 0, 1)
 	l.rot(1, 3*4096)
 	for step := range 4 {
-		l.do(Order{Task: Tend, Care: Care{ReadBack: 1}})
+		l.do(model.Order{Task: model.Tend, Care: model.Care{ReadBack: 1}})
 		if at := l.catalog().ReadBack.Block; step < 3 && at != int64(step+1)*4096 {
 			t.Fatalf("step %d has come to block %d", step, at)
 		}
@@ -113,7 +114,7 @@ func (l *lab) as04() {
 	c := l.catalog()
 	c.ReadBack, c.IsTrusted = readBack{}, false
 	for i := range c.States {
-		c.States[i] = State{Number: c.States[i].Number, Source: c.States[i].Source, Changed: c.States[i].Changed}
+		c.States[i] = model.State{Number: c.States[i].Number, Source: c.States[i].Source, Changed: c.States[i].Changed}
 		l.must(l.dir.Remove(c.States[i].Name() + "/" + recordFile))
 	}
 	text, err := catalogKind.Encode(c)
@@ -134,7 +135,7 @@ func (l *lab) copy(disk *inode) *lab {
 
 // One byte of one file changes. No state gives wrong data, none is lost that was still whole, and the backups go on.
 func TestOneChangedByte(t *testing.T) {
-	origin, disk := newLab(t, Keep{Last: 9}), newDir()
+	origin, disk := newLab(t, model.Keep{Last: 9}), newDir()
 	origin.dir.Observe = func(c confined.Change) {
 		c.Data = bytes.Clone(c.Data)
 		disk.apply(c)
@@ -175,7 +176,7 @@ func TestOneChangedByte(t *testing.T) {
 				at %= info.Size()
 			}
 			t.Logf("%s, try %d: byte %d changes by %#x", name, try, at, bits)
-			states := l.do(Order{}).States
+			states := l.do(model.Order{}).States
 			if l.flip(name, at, bits); name != catalogFile && luck.IntN(2) == 0 {
 				l.hide()
 			}
@@ -185,8 +186,8 @@ func TestOneChangedByte(t *testing.T) {
 	}
 }
 
-func (l *lab) survives(states []State, isCatalog bool) {
-	var whole []State
+func (l *lab) survives(states []model.State, isCatalog bool) {
+	var whole []model.State
 	for _, s := range states {
 		if l.restore(s) == nil || isCatalog {
 			whole = append(whole, s)
@@ -200,12 +201,12 @@ func (l *lab) survives(states []State, isCatalog bool) {
 			}
 		}
 		// What a catalog of 0.4 says may also be wrong in a way that only refuses the volume.
-		if _, err := Do(l.Context(), "", l.path, Order{Task: Repair, Resource: "r0"}, noProgress); err != nil {
+		if _, err := Do(l.Context(), "", l.path, model.Order{Task: model.Repair, Resource: "r0"}, noProgress); err != nil {
 			return
 		}
 	}
 	l.backUp(6, 8, 1)
-	listing := l.do(Order{})
+	listing := l.do(model.Order{})
 	if last := listing.LastWhole(); last == nil || !last.Time.Equal(l.now) {
 		l.Fatalf("the backup has not become whole: %+v", listing)
 	}
@@ -223,7 +224,7 @@ func (l *lab) survives(states []State, isCatalog bool) {
 
 // A rollback reads no hashes beyond those of the differences. Any other block is given out only after a check of all hashes.
 func TestDifferencesAreReadWithoutTheRest(t *testing.T) {
-	l := newLab(t, Keep{Last: 2})
+	l := newLab(t, model.Keep{Last: 2})
 	l.backUp(1, 0, 1000)
 	l.backUp(2, 10, 5)
 	read := func(run block.Run) error {
@@ -239,12 +240,12 @@ func TestDifferencesAreReadWithoutTheRest(t *testing.T) {
 	l.flip(hashesPath(in.Hashes), hashOffset(at), 1)
 	l.must(read(block.Run{First: 10, Count: 5}))
 	for _, run := range []block.Run{{First: 9, Count: 2}, {First: 14, Count: 2}, {First: 20, Count: 1}} {
-		if err := read(run); !errors.Is(err, ErrDamaged) {
+		if err := read(run); !errors.Is(err, model.ErrDamaged) {
 			t.Errorf("%v gives %v", run, err)
 		}
 	}
 	l.rot(1, 12)
-	if err := read(block.Run{First: 10, Count: 5}); !errors.Is(err, ErrDamaged) {
+	if err := read(block.Run{First: 10, Count: 5}); !errors.Is(err, model.ErrDamaged) {
 		t.Errorf("a block that has rotted gives %v", err)
 	}
 }

@@ -13,41 +13,18 @@ import (
 
 	"github.com/urbd/urbd/internal/backup/block"
 	"github.com/urbd/urbd/internal/backup/confined"
+	"github.com/urbd/urbd/internal/backup/model"
 )
 
-// Progress is told how many bytes of how many are behind.
-type Progress func(done, total int64)
-
-// Listing is what a folder holds.
-type Listing struct {
-	ID     string  `json:"id"` // It tells the folder from any other.
-	Keep   Keep    `json:"keep"`
-	States []State `json:"states"` // The oldest is first.
-	IsBusy bool    `json:"busy"`   // A sender has the folder, and makes progress.
-
-	ReadsBack bool      `json:"readsBack"`         // The states are read back. That is not so in a catalog of 0.4.
-	ReadBack  time.Time `json:"readBack,omitzero"` // When the last pass over all stored blocks has ended.
-
-	// IsTouched says that files of the newest state are not as they were left. The next backup reads them, and heals.
-	IsTouched bool `json:"touched,omitempty"`
-
-	// TakesSeveral says that the place keeps no sender out. IsBusy then means that some program is using it, and may miss a sender.
-	TakesSeveral bool `json:"-"`
-	// IsInDoubt says that a repository takes no state until it has been mended.
-	IsInDoubt bool `json:"-"`
-	// Warnings say what a repository has lost beside the damage of its States. They are sentences without a full stop.
-	Warnings []string `json:"-"`
-}
-
 // List reads what a folder holds.
-func List(dir *confined.Dir) (Listing, error) {
+func List(dir *confined.Dir) (model.Listing, error) {
 	// The senders are looked at first. So the states are those after a sender that has just ended.
 	isBusy := hasSender(dir)
 	c, err := readCatalog(dir)
 	if err != nil {
-		return Listing{}, err
+		return model.Listing{}, err
 	}
-	l := Listing{ID: c.ID, Keep: c.Keep, States: c.States, IsBusy: isBusy, ReadsBack: c.ReadBack.IsOn, ReadBack: c.ReadBack.Ended, IsTouched: !isBusy && isTouched(dir, c)}
+	l := model.Listing{ID: c.ID, Keep: c.Keep, States: c.States, IsBusy: isBusy, ReadsBack: c.ReadBack.IsOn, ReadBack: c.ReadBack.Ended, IsTouched: !isBusy && isTouched(dir, c)}
 	// States share their blocks, so one failed check puts all in doubt until the next backup has read them.
 	for i := range l.States {
 		if s := &l.States[i]; len(c.suspects) > 0 {
@@ -60,29 +37,10 @@ func List(dir *confined.Dir) (Listing, error) {
 	return l, nil
 }
 
-// LastWhole returns the newest state that was seen whole, or nil. In a catalog of 0.4, that is the newest state.
-func (l Listing) LastWhole() *State {
-	if last := len(l.States) - 1; !l.ReadsBack && last >= 0 && l.States[last].Damage == "" {
-		return &l.States[last]
-	}
-	return lastWhole(l.States)
-}
-
-// Removes returns the states that go with the rule k and would stay with the folder's own, once there is a state of the time
-// next. With the zero time there is no such state.
-func (l Listing) Removes(k Keep, next time.Time) []State {
-	states := slices.Clone(l.States)
-	if !next.IsZero() && len(states) > 0 {
-		states = append(states, State{Number: states[len(states)-1].Number + 1, Time: next, Whole: next})
-	}
-	before, after := l.Keep.Needed(states), k.Needed(states)
-	return slices.DeleteFunc(states, func(s State) bool { return !before[s.Number] || after[s.Number] })
-}
-
 // A Reader reads one state, which is not removed meanwhile. It changes nothing in the folder.
 type Reader struct {
 	dir   *confined.Dir
-	state State
+	state model.State
 	heads heads
 
 	mu     sync.Mutex
@@ -94,7 +52,7 @@ type Reader struct {
 func NewReader(dir *confined.Dir, word string) (*Reader, error) {
 	r := &Reader{dir: dir, chains: map[int]chain{}, proofs: map[int]proof{}}
 	err := whileUnsettled(dir, func(c *catalog) (err error) {
-		if r.state, err = Choose(c.States, word); err != nil {
+		if r.state, err = model.Choose(c.States, word); err != nil {
 			return err
 		}
 		if r.heads, err = lockHeads(dir, &r.state, false); errors.Is(err, errInUse) {
@@ -104,7 +62,7 @@ func NewReader(dir *confined.Dir, word string) (*Reader, error) {
 		}
 		// The state may have been removed between the open of a head and its lock.
 		if c, err = readCatalog(dir); err == nil {
-			_, err = Choose(c.States, r.state.Name())
+			_, err = model.Choose(c.States, r.state.Name())
 		}
 		if err != nil {
 			r.heads.close()
@@ -137,7 +95,7 @@ func whileUnsettled(dir *confined.Dir, open func(*catalog) error) error {
 }
 
 // State describes the state that is read.
-func (r *Reader) State() State { return r.state }
+func (r *Reader) State() model.State { return r.state }
 
 // Attachments returns what the sender has stored beside the volumes.
 func (r *Reader) Attachments() (map[string][]byte, error) { return readAttachments(r.dir, &r.state) }
@@ -155,7 +113,7 @@ func (r *Reader) Close() error {
 }
 
 // Check reads all volumes, and holds them against their hashes.
-func (r *Reader) Check(ctx context.Context, progress Progress) error {
+func (r *Reader) Check(ctx context.Context, progress model.Progress) error {
 	var done, total int64
 	for _, v := range r.state.Volumes {
 		total += v.Size
@@ -188,7 +146,7 @@ func (r *Reader) Read(ctx context.Context, volume int, take func(*block.Batch) e
 	if err == nil && g.sum != v.Sum {
 		err = damaged("the blocks are not those that were stored")
 	}
-	if errors.Is(err, ErrDamaged) {
+	if errors.Is(err, model.ErrDamaged) {
 		err = fmt.Errorf("%s, volume %d: %w", r.state.Name(), volume, err)
 	}
 	return r.unlessRemoved(err)
@@ -197,7 +155,7 @@ func (r *Reader) Read(ctx context.Context, volume int, take func(*block.Batch) e
 // unlessRemoved replaces the error of a read if the state has gone meanwhile. A sender on another client of a share may not see
 // our locks, and the layers then go on as those of a later state.
 func (r *Reader) unlessRemoved(err error) error {
-	if errors.Is(err, ErrDamaged) || isGone(err) {
+	if errors.Is(err, model.ErrDamaged) || isGone(err) {
 		if c, failed := readCatalog(r.dir); failed == nil && c.state(r.state.Number) == nil {
 			return fmt.Errorf("the state %s has been removed while it was read, because this share passes no locks on. Keep a state with 'urbdadm backup --pin' first", r.state.Name())
 		}
@@ -206,7 +164,7 @@ func (r *Reader) unlessRemoved(err error) error {
 }
 
 // gather opens the layers of a volume, and gives g the blocks that it has not handed on yet.
-func (r *Reader) gather(g *gatherer, v *Volume) error {
+func (r *Reader) gather(g *gatherer, v *model.Volume) error {
 	var layers chain
 	err := whileUnsettled(r.dir, func(*catalog) (err error) {
 		layers, err = openChain(r.dir, v.Layer)
@@ -231,7 +189,7 @@ type gatherer struct {
 // mayBeMerged reports whether the layers are worth opening again. When a sender on another client has merged an open file, NFS takes
 // that away, and FUSE mixes it with its successor.
 func mayBeMerged(err error) bool {
-	return errors.Is(err, syscall.ESTALE) || errors.Is(err, ErrDamaged)
+	return errors.Is(err, syscall.ESTALE) || errors.Is(err, model.ErrDamaged)
 }
 
 // read hands on those blocks of some runs that it has not handed on yet.
@@ -259,7 +217,7 @@ func (g *gatherer) add(p piece) error {
 		}
 	}
 	err := p.read(g.pile.add(p))
-	if isDamage(err) && !errors.Is(err, ErrDamaged) {
+	if isDamage(err) && !errors.Is(err, model.ErrDamaged) {
 		return damaged("%v", err)
 	}
 	return err

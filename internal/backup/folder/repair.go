@@ -12,6 +12,7 @@ import (
 
 	"github.com/urbd/urbd/internal/backup/block"
 	"github.com/urbd/urbd/internal/backup/confined"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/pattern"
 )
 
@@ -23,7 +24,7 @@ var headName = pattern.Lazy(`^volume([0-9]{1,5})\.qcow2$`)
 // repair makes the catalog again from the folders of the states.
 func repair(dir *confined.Dir, resource string) error {
 	if dir.Lacks(layersDir) {
-		return ErrNoCatalog
+		return model.ErrNoCatalog
 	}
 	l, err := takeLease(dir)
 	if err != nil {
@@ -34,12 +35,12 @@ func repair(dir *confined.Dir, resource string) error {
 	if err == nil {
 		err = c.checkAgainst(dir)
 		if next, _ := c.unlistedNext(dir); next != nil {
-			err = ErrDamaged
+			err = model.ErrDamaged
 		}
 	}
 	if err == nil {
 		return errors.New(catalogFile + " is whole, and needs no repair. Damaged blocks are healed by the next backup")
-	} else if !errors.Is(err, ErrDamaged) && !errors.Is(err, ErrNoCatalog) {
+	} else if !errors.Is(err, model.ErrDamaged) && !errors.Is(err, model.ErrNoCatalog) {
 		return err
 	}
 	c, isRuleKnown, err := rebuild(dir, resource)
@@ -50,10 +51,10 @@ func repair(dir *confined.Dir, resource string) error {
 		return damaged("%v. Choose another folder for new backups; qemu-img reads the states of this one", err)
 	}
 	// The rule may have been another one, so it must not remove what is there.
-	kept := c.Keep.kept(c.States)
+	kept := c.Keep.Kept(c.States)
 	for _, s := range c.States {
 		if !isRuleKnown || !kept[s.Number] {
-			if err := makeNote(dir, holdName(&s, Pin)); err != nil {
+			if err := makeNote(dir, holdName(&s, model.Pin)); err != nil {
 				return err
 			}
 		}
@@ -82,7 +83,7 @@ func rebuild(dir *confined.Dir, resource string) (c *catalog, isRuleKnown bool, 
 	}
 	slices.SortFunc(records, func(a, b record) int { return cmp.Compare(a.State.Number, b.State.Number) })
 	records = slices.CompactFunc(records, func(a, b record) bool { return a.State.Number == b.State.Number })
-	c = &catalog{Format: plainFormat, ID: rand.Text(), Keep: DefaultKeep, IsTrusted: true, ReadBack: readBack{IsOn: true}}
+	c = &catalog{Format: plainFormat, ID: rand.Text(), Keep: model.DefaultKeep, IsTrusted: true, ReadBack: readBack{IsOn: true}}
 	for _, r := range records {
 		if err := c.adopt(dir, r.State, r.Folder == ""); err != nil && !isDamage(err) {
 			return nil, false, err
@@ -104,7 +105,7 @@ func recordOf(dir *confined.Dir, name, resource string) (r record, _ error) {
 	if len(files) == 0 {
 		return r, damaged("%s has no heads", name)
 	}
-	if err := readStored(dir, recordKind, name+"/"+recordFile, &r); err == nil || !errors.Is(err, ErrDamaged) && !errors.Is(err, fs.ErrNotExist) {
+	if err := readStored(dir, recordKind, name+"/"+recordFile, &r); err == nil || !errors.Is(err, model.ErrDamaged) && !errors.Is(err, fs.ErrNotExist) {
 		return r, err
 	}
 	if !stateName().MatchString(name) {
@@ -122,14 +123,14 @@ func recordOf(dir *confined.Dir, name, resource string) (r record, _ error) {
 			return r, cmp.Or(asDamage(file, err), damaged("%s stands on no layer", file))
 		}
 		number, _ := strconv.Atoi(headName().FindStringSubmatch(file)[1]) // It has only digits.
-		s.Volumes = append(s.Volumes, Volume{Number: number, Size: h.Size, Layer: match[1]})
+		s.Volumes = append(s.Volumes, model.Volume{Number: number, Size: h.Size, Layer: match[1]})
 	}
-	slices.SortFunc(s.Volumes, func(a, b Volume) int { return cmp.Compare(a.Number, b.Number) })
+	slices.SortFunc(s.Volumes, func(a, b model.Volume) int { return cmp.Compare(a.Number, b.Number) })
 	return r, nil
 }
 
 // adopt lists a state and its layers, if all of them open. The layers get no stamp, so the next backup reads them.
-func (c *catalog) adopt(dir *confined.Dir, s State, needsSums bool) error {
+func (c *catalog) adopt(dir *confined.Dir, s model.State, needsSums bool) error {
 	var found []layer
 	for i := range s.Volumes {
 		v := &s.Volumes[i]

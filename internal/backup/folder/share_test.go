@@ -5,6 +5,8 @@ import (
 	"io/fs"
 	"syscall"
 	"testing"
+
+	"github.com/urbd/urbd/internal/backup/model"
 )
 
 // These are what a client of a share sees of a catalog that another client replaces twice in a row.
@@ -24,14 +26,14 @@ func TestShare_ReplacedFileIsReadAgain(t *testing.T) {
 }
 
 func TestShare_RemovedStateIsNoDamage(t *testing.T) {
-	l := newLab(t, Keep{Last: 1})
+	l := newLab(t, model.Keep{Last: 1})
 	l.backUp(1, 0, 9)
 	r, err := NewReader(l.dir, "")
 	l.must(err)
 	defer r.Close()
 	r.heads.close() // The sender does not see these locks.
 	l.backUp(2, 3, 9)
-	if err := r.Check(t.Context(), noProgress); err == nil || errors.Is(err, ErrDamaged) {
+	if err := r.Check(t.Context(), noProgress); err == nil || errors.Is(err, model.ErrDamaged) {
 		t.Errorf("the check gives %v", err)
 	}
 	l.expect(2)

@@ -4,6 +4,7 @@ import (
 	"reflect"
 
 	"github.com/urbd/urbd/internal/backup/confined"
+	"github.com/urbd/urbd/internal/backup/model"
 )
 
 // isTouched reports whether a file that the newest state needs is missing, or has been written to by somebody else. It reads
@@ -17,7 +18,7 @@ func isTouched(dir *confined.Dir, c *catalog) bool {
 	return err == nil && reflect.DeepEqual(c.Layers, again.Layers) && again.Merging == ""
 }
 
-func hasFilesAsLeft(dir *confined.Dir, c *catalog, s *State) bool {
+func hasFilesAsLeft(dir *confined.Dir, c *catalog, s *model.State) bool {
 	for i := range s.Volumes {
 		v := &s.Volumes[i]
 		head, err := dir.Open(headPath(dirOf(dir, s), v))

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/internal/backup/block"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/backup/qcow2"
 )
 
@@ -20,7 +21,7 @@ var checkpointEvery = 10 * time.Second
 // overlay on top, if anything has changed.
 type volumeWriter struct {
 	w *Writer
-	*Volume
+	*model.Volume
 
 	old    chain // It has what the folder had before, below the block stored.
 	stored int64
@@ -35,7 +36,7 @@ type volumeWriter struct {
 	firstPass []*layerFiles // In a second pass: the layers that the first has written, the lowest first. They are closed.
 }
 
-func (w *Writer) openVolume(volume *Volume) (_ *volumeWriter, err error) {
+func (w *Writer) openVolume(volume *model.Volume) (_ *volumeWriter, err error) {
 	v := &volumeWriter{w: w, Volume: volume, checkpointed: time.Now()}
 	defer func() {
 		if err != nil {
@@ -50,7 +51,7 @@ func (w *Writer) openVolume(volume *Volume) (_ *volumeWriter, err error) {
 		v.old, err = openChain(w.dir, before.Layer)
 		v.stored, v.overlaySum, v.rotten = v.old.blocks(), before.Sum, found.rotten
 	case begun != nil:
-		if err = v.resume(*begun, size); errors.Is(err, ErrDamaged) {
+		if err = v.resume(*begun, size); errors.Is(err, model.ErrDamaged) {
 			v.close()
 			*v = volumeWriter{w: w, Volume: volume, checkpointed: v.checkpointed}
 			v.base, err = v.newLayer("", size)
@@ -70,7 +71,7 @@ func (w *Writer) openVolume(volume *Volume) (_ *volumeWriter, err error) {
 }
 
 // reopen returns the writer of a finished volume's second pass.
-func (v *volumeWriter) reopen(volume *Volume) (_ *volumeWriter, err error) {
+func (v *volumeWriter) reopen(volume *model.Volume) (_ *volumeWriter, err error) {
 	next := &volumeWriter{w: v.w, Volume: volume, overlaySum: v.Sum, changed: v.changed, firstPass: v.layers()}
 	if next.old, err = openChain(v.w.dir, next.firstPass[len(next.firstPass)-1].Name); err != nil {
 		return nil, err

@@ -13,57 +13,8 @@ import (
 
 	"github.com/urbd/urbd/internal/backup/block"
 	"github.com/urbd/urbd/internal/backup/confined"
+	"github.com/urbd/urbd/internal/backup/model"
 )
-
-// Status is what a sender has to know before it opens its view.
-type Status struct {
-	ID     string `json:"id"`
-	Newest *State `json:"newest"` // It is nil if there is no state yet. It has no Mark if the sender has to read everything.
-}
-
-// A Request asks for a new state.
-type Request struct {
-	Source
-	Keep    *Keep `json:"keep"`              // If it is not nil, it is the folder's rule from now on.
-	Force   bool  `json:"force"`             // The state is taken though it is older, or of another volume.
-	AnyDate bool  `json:"anyDate,omitempty"` // The state is taken though the newest one has a later date.
-
-	Snapshot string `json:"-"`                // The name of a state that is a snapshot. A folder gets that as a hold, afterwards.
-	IsUrgent bool   `json:"urgent,omitempty"` // Somebody waits for the state, so Prune leaves the pass over all blocks to the next backup.
-
-	Origin string `json:"origin,omitempty"` // The data have started anew from the state of this name, in generations of their own.
-
-	// IsSecondPass says that the blocks so far were of no single instant. The same volumes follow once more, with all that
-	// has changed since the first Request, whose place this one takes.
-	IsSecondPass bool `json:"secondPass,omitempty"`
-
-	FormerNames []string `json:"formerNames,omitempty"` // The folder may know the resource by one of these.
-
-	Attachments map[string][]byte `json:"attachments,omitempty"` // These small files are stored with the state.
-}
-
-// CheckAttachments refuses attachments that are past the limit.
-func (q *Request) CheckAttachments() error {
-	size := 0
-	for name, content := range q.Attachments {
-		size += len(name) + len(content) + 16
-	}
-	if size > MaxAttachments {
-		return fmt.Errorf("a state takes %d KiB of files beside its volumes, and these have %d KiB", MaxAttachments>>10, size>>10)
-	}
-	return nil
-}
-
-// Pruned is what is left after Prune.
-type Pruned struct {
-	Kept    int      `json:"kept"`    // So many states does the folder have.
-	Damaged []string `json:"damaged"` // These of them are damaged.
-	Damage  string   `json:"damage"`  // It is that of the newest state.
-
-	Warning string `json:"-"` // What has failed, in a place where that leaves the backup good.
-
-	MayShareCorruption bool `json:"-"` // The new state was forced into a repository with corrupt data that it may need.
-}
 
 // A Writer adds one state to a folder, which it has for itself until Close. Its methods are called in this order:
 //
@@ -84,7 +35,7 @@ type Writer struct {
 	isVerified bool
 	isUrgent   bool
 	isClosed   bool
-	request    *Request
+	request    *model.Request
 	volume     *volumeWriter
 	finished   []*volumeWriter
 	firstPass  []*volumeWriter // It is nil unless the request is a second pass.
@@ -98,13 +49,13 @@ var errOutOfOrder = errors.New("the sender's requests are out of order. Install 
 func OpenWriter(base, path, known string) (*Writer, *confined.Dir, error) {
 	dir, err := confined.OpenDir(base, path, known == "")
 	if known != "" && errors.Is(err, fs.ErrNotExist) {
-		return nil, nil, ErrVanished
+		return nil, nil, model.ErrVanished
 	} else if err != nil {
 		return nil, nil, err
 	}
 	var w *Writer
-	if err = checkIsOurs(dir); known != "" && dir.Lacks(catalogFile) && !errors.Is(err, ErrDamaged) {
-		err = ErrVanished
+	if err = checkIsOurs(dir); known != "" && dir.Lacks(catalogFile) && !errors.Is(err, model.ErrDamaged) {
+		err = model.ErrVanished
 	} else if err == nil {
 		w, err = NewWriter(dir)
 	}
@@ -129,8 +80,8 @@ func NewWriter(dir *confined.Dir) (_ *Writer, err error) {
 			w.lease.release()
 		}
 	}()
-	if w.catalog, err = readCatalog(dir); errors.Is(err, ErrNoCatalog) {
-		w.catalog = &catalog{ID: rand.Text(), Keep: DefaultKeep, ReadBack: readBack{IsOn: true}}
+	if w.catalog, err = readCatalog(dir); errors.Is(err, model.ErrNoCatalog) {
+		w.catalog = &catalog{ID: rand.Text(), Keep: model.DefaultKeep, ReadBack: readBack{IsOn: true}}
 		err = w.catalog.write(dir)
 	}
 	if err != nil {
@@ -162,10 +113,10 @@ func checkIsOurs(dir *confined.Dir) error {
 }
 
 // Status describes the folder as it was found.
-func (w *Writer) Status() Status {
+func (w *Writer) Status() model.Status {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	s := Status{ID: w.catalog.ID}
+	s := model.Status{ID: w.catalog.ID}
 	if newest := w.catalog.newest(); newest != nil {
 		if s.Newest = new(*newest); w.mustHeal {
 			s.Newest.Mark = ""
@@ -189,7 +140,7 @@ func (w *Writer) step(do func() error) error {
 		err = do()
 	}
 	w.isSpent = w.isSpent || err != nil
-	if newest := w.catalog.newest(); errors.Is(err, ErrDamaged) && w.request != nil && newest != nil {
+	if newest := w.catalog.newest(); errors.Is(err, model.ErrDamaged) && w.request != nil && newest != nil {
 		_ = makeNote(w.dir, suspectName(newest)) // Without the note, the next backup meets the same damage and tries again.
 	}
 	if confined.IsFull(err) {
@@ -201,7 +152,7 @@ func (w *Writer) step(do func() error) error {
 // Verify reads all states if the newest one is in doubt: after a failed check, or if a file's size or times are not as they
 // were left, as in a folder that has been copied. It then frees the room of states that have been removed by hand, because
 // the new state may need that room.
-func (w *Writer) Verify(ctx context.Context, progress Progress) error {
+func (w *Writer) Verify(ctx context.Context, progress model.Progress) error {
 	return w.step(func() error {
 		if w.isVerified {
 			return errOutOfOrder
@@ -230,7 +181,7 @@ func (w *Writer) isNewestChanged() bool {
 }
 
 // Begin decides whether the folder takes a state. A new rule holds at once, so that it makes room for that state.
-func (w *Writer) Begin(ctx context.Context, q Request, progress Progress) error {
+func (w *Writer) Begin(ctx context.Context, q model.Request, progress model.Progress) error {
 	return w.step(func() error {
 		if q.IsSecondPass {
 			return w.beginSecondPass(q)
@@ -251,7 +202,7 @@ func (w *Writer) Begin(ctx context.Context, q Request, progress Progress) error 
 		if newest := c.newest(); newest != nil && newest.Damage != "" && !w.mustHeal && !q.Force {
 			return damaged("%s: %s. Find out what has written to the folder. The next backup stores a whole state again", newest.Name(), newest.Damage)
 		}
-		if len(c.States) >= maxStates {
+		if len(c.States) >= model.MaxStates {
 			return fmt.Errorf("the folder has %d states, because some are pinned, in use or have been written to. Unpin or remove those that you do not need", len(c.States))
 		}
 		q.Volumes = slices.Clone(q.Volumes)
@@ -260,11 +211,11 @@ func (w *Writer) Begin(ctx context.Context, q Request, progress Progress) error 
 	})
 }
 
-func (w *Writer) beginSecondPass(q Request) error {
+func (w *Writer) beginSecondPass(q model.Request) error {
 	if err := w.finishVolume(); err != nil {
 		return err
 	}
-	isSame := func(v *volumeWriter, next Volume) bool { return v.Number == next.Number && v.Size == next.Size }
+	isSame := func(v *volumeWriter, next model.Volume) bool { return v.Number == next.Number && v.Size == next.Size }
 	if w.request == nil || w.firstPass != nil || len(w.finished) < len(w.request.Volumes) || !slices.EqualFunc(w.finished, q.Volumes, isSame) {
 		return errOutOfOrder
 	}
@@ -276,41 +227,7 @@ func (w *Writer) beginSecondPass(q Request) error {
 	return nil
 }
 
-func (w *Writer) admit(q *Request) error { return q.Admit(w.catalog.Resource, w.catalog.States) }
-
-// Admit returns nil if a place may take the state. resource is the one that the place has, or "". The newest of its states is last.
-func (q *Request) Admit(resource string, states []State) error {
-	if err := q.Check(); err != nil {
-		return err
-	}
-	if q.Keep != nil {
-		if err := q.Keep.Check(); err != nil {
-			return err
-		}
-	}
-	if err := q.CheckAttachments(); err != nil {
-		return err
-	}
-	switch {
-	case q.Force:
-		return nil
-	case resource != "" && resource != q.Resource && !slices.Contains(q.FormerNames, resource):
-		return fmt.Errorf("%w: it has the resource %q. Choose another folder, or add --force if the resource has been renamed", ErrForeign, resource)
-	case len(states) == 0:
-		return nil
-	}
-	if err := RefuseGivenUp(states, q.Volumes); err != nil {
-		return err
-	}
-	newest := &states[len(states)-1]
-	switch {
-	case newest.Name() == q.Origin, newest.IsGivenUp() && newest.IsAheadOf(q.Volumes):
-		return nil
-	case q.AnyDate:
-		return (&Source{Time: newest.Time, Volumes: q.Volumes}).follows(newest)
-	}
-	return q.follows(newest)
-}
+func (w *Writer) admit(q *model.Request) error { return q.Admit(w.catalog.Resource, w.catalog.States) }
 
 // BeginVolume ends the present volume, and begins the next one of the Request. The folder has only zeroes from the block
 // that it returns on, so nothing needs to be compared there.
@@ -375,7 +292,7 @@ func (w *Writer) Put(b *block.Batch) error {
 }
 
 // Commit makes the state durable, and lists it.
-func (w *Writer) Commit() (s State, err error) {
+func (w *Writer) Commit() (s model.State, err error) {
 	err = w.step(func() error {
 		if err := w.finishVolume(); err != nil {
 			return err
@@ -384,7 +301,7 @@ func (w *Writer) Commit() (s State, err error) {
 			return errOutOfOrder
 		}
 		c := w.catalog
-		s = State{Number: c.nextNumber(), Source: w.request.Source}
+		s = model.State{Number: c.nextNumber(), Source: w.request.Source}
 		for _, v := range w.finished {
 			s.Changed += v.changed * block.Size
 			if err := v.listLayers(); err != nil {
@@ -405,7 +322,7 @@ func (w *Writer) Commit() (s State, err error) {
 }
 
 // Prune reads the new state back, and a part of the others. It then removes the states that nobody needs.
-func (w *Writer) Prune(ctx context.Context, progress Progress) (Pruned, error) {
+func (w *Writer) Prune(ctx context.Context, progress model.Progress) (model.Pruned, error) {
 	if w.isUrgent {
 		return w.pruneAfter(ctx, 0, progress)
 	}
@@ -413,7 +330,7 @@ func (w *Writer) Prune(ctx context.Context, progress Progress) (Pruned, error) {
 }
 
 // pruneAfter is Prune with the number of bytes that are read of the earlier states.
-func (w *Writer) pruneAfter(ctx context.Context, bytes int64, progress Progress) (p Pruned, err error) {
+func (w *Writer) pruneAfter(ctx context.Context, bytes int64, progress model.Progress) (p model.Pruned, err error) {
 	err = w.step(func() error {
 		if !w.isVerified || w.request != nil {
 			return errOutOfOrder

@@ -16,7 +16,7 @@ import (
 	"unicode"
 
 	"github.com/urbd/urbd/internal/backup/block"
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/jsonform"
 	"github.com/urbd/urbd/internal/release"
 )
@@ -44,13 +44,13 @@ type Client struct {
 	greeted chan struct{} // It is closed when the level of the server has been accepted.
 
 	steps  atomic.Uint64
-	status folder.Status
-	state  folder.State
+	status model.Status
+	state  model.State
 }
 
 // A waiter waits for one answer, and gets what the server sends before it.
 type waiter struct {
-	progress folder.Progress
+	progress model.Progress
 	take     func(*block.Batch) error
 	answer   chan []byte
 }

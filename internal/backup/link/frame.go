@@ -21,6 +21,7 @@ import (
 	"github.com/urbd/urbd/internal/backup/block"
 	"github.com/urbd/urbd/internal/backup/confined"
 	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/jsonform"
 	"github.com/urbd/urbd/internal/release"
 )
@@ -54,25 +55,25 @@ const (
 
 // A call names a method of folder.Writer or folder.Reader, and has its arguments.
 type call struct {
-	Level   release.Level   `json:"level"`
-	Method  string          `json:"method"`
-	Folder  []byte          `json:"folder,omitempty"` // A path need not be UTF-8.
-	State   string          `json:"state,omitempty"`
-	Volume  int             `json:"volume,omitempty"`
-	Request *folder.Request `json:"request,omitempty"`
-	Known   string          `json:"known,omitempty"`
-	Order   folder.Order    `json:"order,omitzero"`
-	Run     block.Run       `json:"run,omitzero"`   // It is for ReadRange and Extent.
-	Runs    []block.Run     `json:"runs,omitempty"` // They are for ReadRuns, CheckRuns and HashesOf.
-	Digest  block.Hash      `json:"digest,omitzero"`
+	Level   release.Level  `json:"level"`
+	Method  string         `json:"method"`
+	Folder  []byte         `json:"folder,omitempty"` // A path need not be UTF-8.
+	State   string         `json:"state,omitempty"`
+	Volume  int            `json:"volume,omitempty"`
+	Request *model.Request `json:"request,omitempty"`
+	Known   string         `json:"known,omitempty"`
+	Order   model.Order    `json:"order,omitzero"`
+	Run     block.Run      `json:"run,omitzero"`   // It is for ReadRange and Extent.
+	Runs    []block.Run    `json:"runs,omitempty"` // They are for ReadRuns, CheckRuns and HashesOf.
+	Digest  block.Hash     `json:"digest,omitzero"`
 }
 
 // maxCall bounds the JSON of a call, which takes many times its length when it is decoded.
 const maxCall = 256 << 10
 
 // refusals are the errors that keep their identity on the way.
-var refusals = map[string]error{"busy": folder.ErrBusy, "older": folder.ErrOlder, "foreign": folder.ErrForeign, "damaged": folder.ErrDamaged,
-	"no-catalog": folder.ErrNoCatalog, "not-made": confined.ErrNotMade, "vanished": folder.ErrVanished}
+var refusals = map[string]error{"busy": model.ErrBusy, "older": model.ErrOlder, "foreign": model.ErrForeign, "damaged": model.ErrDamaged,
+	"no-catalog": model.ErrNoCatalog, "not-made": confined.ErrNotMade, "vanished": model.ErrVanished}
 
 type failure struct {
 	Text    string `json:"text"`

@@ -4,26 +4,26 @@ import (
 	"context"
 
 	"github.com/urbd/urbd/internal/backup/block"
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 )
 
 // The methods in this file do what those of the same names in package folder do. They end with the context of NewClient.
 
 // Do is folder.Do.
-func (c *Client) Do(path string, o folder.Order, progress folder.Progress) (out folder.Outcome, err error) {
+func (c *Client) Do(path string, o model.Order, progress model.Progress) (out model.Outcome, err error) {
 	err = c.call(call{Method: "List", Folder: []byte(path), Order: o}, waiter{progress: progress}, &out)
 	if err != nil {
-		return folder.Outcome{}, err
+		return model.Outcome{}, err
 	}
 	for i := range out.States {
 		if err := checkState(&out.States[i]); err != nil {
-			return folder.Outcome{}, err
+			return model.Outcome{}, err
 		}
 	}
 	return out, nil
 }
 
-func checkState(s *folder.State) error {
+func checkState(s *model.State) error {
 	if err := s.Check(); err != nil {
 		return malformed("%v", err)
 	}
@@ -50,15 +50,15 @@ func (c *Client) Alive() error {
 }
 
 // Status is that of folder.Writer.
-func (c *Client) Status() folder.Status { return c.status }
+func (c *Client) Status() model.Status { return c.status }
 
 // Verify is that of folder.Writer.
-func (c *Client) Verify(_ context.Context, progress folder.Progress) error {
+func (c *Client) Verify(_ context.Context, progress model.Progress) error {
 	return c.call(call{Method: "Verify"}, waiter{progress: progress}, nil)
 }
 
 // Begin is that of folder.Writer.
-func (c *Client) Begin(_ context.Context, q folder.Request, progress folder.Progress) error {
+func (c *Client) Begin(_ context.Context, q model.Request, progress model.Progress) error {
 	if err := q.CheckAttachments(); err != nil {
 		return err
 	}
@@ -102,7 +102,7 @@ func (c *Client) Put(b *block.Batch) error {
 }
 
 // Commit is that of folder.Writer.
-func (c *Client) Commit() (s folder.State, err error) {
+func (c *Client) Commit() (s model.State, err error) {
 	if err := c.call(call{Method: "Commit"}, waiter{}, &s); err != nil {
 		return s, err
 	}
@@ -110,7 +110,7 @@ func (c *Client) Commit() (s folder.State, err error) {
 }
 
 // Prune is that of folder.Writer.
-func (c *Client) Prune(_ context.Context, progress folder.Progress) (p folder.Pruned, err error) {
+func (c *Client) Prune(_ context.Context, progress model.Progress) (p model.Pruned, err error) {
 	err = c.call(call{Method: "ReadBackAndPrune"}, waiter{progress: progress}, &p)
 	p.Damage = printable(p.Damage)
 	for i := range p.Damaged {
@@ -128,7 +128,7 @@ func (c *Client) NewReader(path, state string) error {
 }
 
 // State is that of folder.Reader.
-func (c *Client) State() folder.State { return c.state }
+func (c *Client) State() model.State { return c.state }
 
 // Attachments is that of folder.Reader.
 func (c *Client) Attachments() (files map[string][]byte, err error) {
@@ -139,7 +139,7 @@ func (c *Client) Attachments() (files map[string][]byte, err error) {
 }
 
 // Check is that of folder.Reader. The blocks stay on the other machine.
-func (c *Client) Check(_ context.Context, progress folder.Progress) error {
+func (c *Client) Check(_ context.Context, progress model.Progress) error {
 	return c.call(call{Method: "Check"}, waiter{progress: progress}, nil)
 }
 

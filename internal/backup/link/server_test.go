@@ -21,7 +21,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/urbd/urbd/internal/backup/block"
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/release"
 )
 
@@ -37,8 +37,8 @@ func calls(all ...call) (frames []byte) {
 	return frames
 }
 
-func request(change func(*folder.Request)) call {
-	q := &folder.Request{Resource: "r0", Time: time.Unix(1e9, 0), Volumes: []folder.Volume{{Size: 4 << 20}}}
+func request(change func(*model.Request)) call {
+	q := &model.Request{Resource: "r0", Time: time.Unix(1e9, 0), Volumes: []model.Volume{{Size: 4 << 20}}}
 	change(q)
 	return call{Method: "Begin", Request: q}
 }
@@ -51,7 +51,7 @@ func blocks(first, count int64) []byte {
 
 var (
 	opened = calls(call{Method: "NewWriter", Folder: []byte("r0")}, call{Method: "Verify"})
-	begun  = slices.Concat(opened, calls(request(func(*folder.Request) {}), call{Method: "BeginVolume"}))
+	begun  = slices.Concat(opened, calls(request(func(*model.Request) {}), call{Method: "BeginVolume"}))
 	ending = calls(call{Method: "Commit"}, call{Method: "ReadBackAndPrune"})
 )
 
@@ -76,7 +76,7 @@ func TestInputPastTheLimitsIsRefused(t *testing.T) {
 	}
 	stream.Close()
 	packed := func(length int) []byte { return stream.EncodeAll(make([]byte, length), slices.Clone(oneBlock)) }
-	begin := func(change func(*folder.Request)) []byte { return slices.Concat(opened, calls(request(change))) }
+	begin := func(change func(*model.Request)) []byte { return slices.Concat(opened, calls(request(change))) }
 	for name, c := range map[string]struct {
 		input []byte
 		said  string
@@ -91,15 +91,15 @@ func TestInputPastTheLimitsIsRefused(t *testing.T) {
 		"a later sender":       {calls(call{Level: release.Newest + 1, Method: "List"}), "upgrade this machine"},
 		"a long path":          {calls(call{Method: "NewWriter", Folder: make([]byte, MaxPath+1)}), "cannot have"},
 		"no volume":            {slices.Concat(opened, blocks(0, 1)), "out of order"},
-		"an early commit":      {slices.Concat(begin(func(*folder.Request) {}), ending), "out of order"},
+		"an early commit":      {slices.Concat(begin(func(*model.Request) {}), ending), "out of order"},
 		"a volume too many":    {slices.Concat(begun, calls(call{Method: "BeginVolume"})), "out of order"},
-		"many volumes":         {begin(func(q *folder.Request) { q.Volumes = make([]folder.Volume, 65) }), "from 1 to 64"},
-		"one volume twice":     {begin(func(q *folder.Request) { q.Volumes = slices.Repeat(q.Volumes, 2) }), "out of order"},
-		"a negative volume":    {begin(func(q *folder.Request) { q.Volumes[0].Number = -1 }), "out of order"},
-		"a huge volume":        {begin(func(q *folder.Request) { q.Volumes[0].Size = 1 << 62 }), "up to 1 PiB"},
-		"a long name":          {begin(func(q *folder.Request) { q.Node = strings.Repeat("a", 256) }), "more than 255"},
-		"an escape":            {begin(func(q *folder.Request) { q.Resource = "\x1b[2J" }), "control characters"},
-		"many states":          {begin(func(q *folder.Request) { q.Keep = &folder.Keep{Last: 300, Daily: 300} }), "at most 400"},
+		"many volumes":         {begin(func(q *model.Request) { q.Volumes = make([]model.Volume, 65) }), "from 1 to 64"},
+		"one volume twice":     {begin(func(q *model.Request) { q.Volumes = slices.Repeat(q.Volumes, 2) }), "out of order"},
+		"a negative volume":    {begin(func(q *model.Request) { q.Volumes[0].Number = -1 }), "out of order"},
+		"a huge volume":        {begin(func(q *model.Request) { q.Volumes[0].Size = 1 << 62 }), "up to 1 PiB"},
+		"a long name":          {begin(func(q *model.Request) { q.Node = strings.Repeat("a", 256) }), "more than 255"},
+		"an escape":            {begin(func(q *model.Request) { q.Resource = "\x1b[2J" }), "control characters"},
+		"many states":          {begin(func(q *model.Request) { q.Keep = &model.Keep{Last: 300, Daily: 300} }), "at most 400"},
 		"behind the end":       {slices.Concat(begun, blocks(1023, 2)), "do not lie between"},
 		"backwards":            {slices.Concat(begun, blocks(5, 2), blocks(6, 1)), "do not lie between"},
 		"many blocks":          {slices.Concat(begun, blocks(0, 257)), "limit of 256"},
@@ -136,7 +136,7 @@ func TestNothingIsWrittenOutside(t *testing.T) {
 		}
 	}
 	// The names in a request are only stored as text.
-	names := request(func(q *folder.Request) {
+	names := request(func(q *model.Request) {
 		q.Resource, q.Node, q.Mark, q.Volumes[0].Layer = "../../outside/a", "../../outside/b", "../../outside/c", "../../../outside/d"
 	})
 	whole := slices.Concat(opened, calls(names, call{Method: "BeginVolume"}), blocks(0, 1), ending)

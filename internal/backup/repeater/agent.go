@@ -13,7 +13,7 @@ import (
 	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/backup"
 	"github.com/urbd/urbd/internal/backup/farcopy"
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/backup/restic"
 	"github.com/urbd/urbd/internal/folders"
 	"github.com/urbd/urbd/internal/kept"
@@ -53,7 +53,7 @@ type reply struct {
 	Keys       *farcopy.Keys     `json:",omitempty"` // Those of Schedule, after stepKeys.
 	Unreadable string            // Why Schedule cannot be used.
 	Report     *peerReport       // It is nil unless the unit runs.
-	Listing    *folder.Listing   // That of stepCheck and stepMake. It is nil if the folder has not been made.
+	Listing    *model.Listing    // That of stepCheck and stepMake. It is nil if the folder has not been made.
 	Origin     string            `json:",omitempty"` // After stepCheck, as from originOf.
 }
 
@@ -121,7 +121,7 @@ func (q *request) place() (backup.Place, error) {
 }
 
 // check returns nil for a folder that is yet to be made.
-func (q *request) check(ctx context.Context) (*folder.Listing, error) {
+func (q *request) check(ctx context.Context) (*model.Listing, error) {
 	if unit, err := systemd.States(ctx, farcopy.Unit(q.Resource)); err != nil {
 		return nil, fmt.Errorf("%w. --every needs systemd, and the units of urbd's package. Install that, or repeat the backup with cron", err)
 	} else if len(unit) == 1 && unit[0].LoadState != "loaded" {
@@ -137,7 +137,7 @@ func (q *request) check(ctx context.Context) (*folder.Listing, error) {
 			return nil, fmt.Errorf("%w. Install the packages restic and fuse3 on each node with a disk", err)
 		}
 	}
-	l, err := within(ctx, make(chan struct{}, 1), func(ctx context.Context) (folder.Listing, error) { return list(ctx, place) })
+	l, err := within(ctx, make(chan struct{}, 1), func(ctx context.Context) (model.Listing, error) { return list(ctx, place) })
 	old := farcopy.Look(q.Resource)
 	if old != nil && old.Folder == q.Schedule.Folder && !q.Anew && (old.FolderID != "" || !old.Status.Newest.IsZero()) {
 		if errors.Is(err, errVanished) || err == nil && checkIsBound(&old.Schedule, &l) != nil {
@@ -159,7 +159,7 @@ func (q *request) check(ctx context.Context) (*folder.Listing, error) {
 }
 
 // checkIsOwn leaves the generations to the nodes that have good disks.
-func checkIsOwn(resource string, l *folder.Listing) error {
+func checkIsOwn(resource string, l *model.Listing) error {
 	if len(l.States) == 0 {
 		return nil
 	}
@@ -171,13 +171,13 @@ func checkIsOwn(resource string, l *folder.Listing) error {
 	return own.claims(newest)
 }
 
-func (q *request) makeFolder(ctx context.Context) (*folder.Listing, error) {
+func (q *request) makeFolder(ctx context.Context) (*model.Listing, error) {
 	if l, err := q.check(ctx); l != nil || err != nil {
 		return l, err
 	}
 	place, _ := q.place() // check has done the same.
 	id, err := place.Create(ctx, io.Discard)
-	return &folder.Listing{ID: id, Keep: folder.DefaultKeep}, err
+	return &model.Listing{ID: id, Keep: model.DefaultKeep}, err
 }
 
 // install does not interrupt a backup that is under way, unless the schedule changes or the unit has an error.

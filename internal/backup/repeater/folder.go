@@ -10,7 +10,7 @@ import (
 	"github.com/urbd/urbd/internal/backup"
 	"github.com/urbd/urbd/internal/backup/confined"
 	"github.com/urbd/urbd/internal/backup/farcopy"
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 )
 
 // This file reaches the folder through package backup.
@@ -25,15 +25,15 @@ var (
 )
 
 // within gives up on a look that does not end, and begins no other one until it has. slot has room for one element.
-func within(ctx context.Context, slot chan struct{}, look func(context.Context) (folder.Listing, error)) (folder.Listing, error) {
+func within(ctx context.Context, slot chan struct{}, look func(context.Context) (model.Listing, error)) (model.Listing, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, lookPatience, errSilent)
 	defer cancel()
 	select {
 	case slot <- struct{}{}:
 	case <-ctx.Done():
-		return folder.Listing{}, context.Cause(ctx)
+		return model.Listing{}, context.Cause(ctx)
 	}
-	var l folder.Listing
+	var l model.Listing
 	ended := make(chan error, 1)
 	go func() {
 		var err error
@@ -45,21 +45,21 @@ func within(ctx context.Context, slot chan struct{}, look func(context.Context) 
 	case err := <-ended:
 		return l, err
 	case <-ctx.Done():
-		return folder.Listing{}, context.Cause(ctx)
+		return model.Listing{}, context.Cause(ctx)
 	}
 }
 
-func list(ctx context.Context, place backup.Place) (folder.Listing, error) {
-	out, err := place.Do(ctx, folder.Order{Task: folder.Watch}, nil, io.Discard)
+func list(ctx context.Context, place backup.Place) (model.Listing, error) {
+	out, err := place.Do(ctx, model.Order{Task: model.Watch}, nil, io.Discard)
 	l := out.Listing
-	if errors.Is(err, confined.ErrNotMade) || errors.Is(err, folder.ErrNoCatalog) {
+	if errors.Is(err, confined.ErrNotMade) || errors.Is(err, model.ErrNoCatalog) {
 		return l, errVanished
 	}
 	return l, err
 }
 
 // checkIsBound refuses an empty folder that stands in the place of the schedule's.
-func checkIsBound(s *farcopy.Schedule, l *folder.Listing) error {
+func checkIsBound(s *farcopy.Schedule, l *model.Listing) error {
 	if s.FolderID != "" && l.ID != "" && l.ID != s.FolderID && len(l.States) == 0 {
 		return errVanished
 	}

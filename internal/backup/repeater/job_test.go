@@ -6,14 +6,14 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/internal/backup/farcopy"
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/remote"
 )
 
 func nodeThatSays(r reply) *node { return &node{Session: &remote.Session{Host: "beta"}, reply: r} }
 
 func TestRuleOfASchedule(t *testing.T) {
-	folderWith := func(k folder.Keep) reply { return reply{Listing: &folder.Listing{ID: "F", Keep: k}} }
+	folderWith := func(k model.Keep) reply { return reply{Listing: &model.Listing{ID: "F", Keep: k}} }
 	const often = "--keep-daily 7, with --keep-hourly 24, with --keep-last 12, with --keep-minutely 30"
 	for name, c := range map[string]struct {
 		seconds int64
@@ -21,11 +21,11 @@ func TestRuleOfASchedule(t *testing.T) {
 		options string
 	}{
 		"a new folder":                 {30, reply{}, often},
-		"a folder of single backups":   {30, folderWith(folder.DefaultKeep), often},
-		"the command is repeated":      {30, folderWith(folder.KeepFor(time.Second)), often},
+		"a folder of single backups":   {30, folderWith(model.DefaultKeep), often},
+		"the command is repeated":      {30, folderWith(model.KeepFor(time.Second)), often},
 		"hourly":                       {3600, reply{}, "--keep-daily 7, with --keep-hourly 24, with --keep-last 3"},
 		"daily":                        {86400, reply{}, "--keep-daily 7, with --keep-last 3"},
-		"a rule that somebody has set": {30, folderWith(folder.Keep{Monthly: 12}), ""},
+		"a rule that somebody has set": {30, folderWith(model.Keep{Monthly: 12}), ""},
 	} {
 		j := &Job{nodes: []*node{nodeThatSays(c.reply)}}
 		s, rule := j.chooseRule(&farcopy.Schedule{Folder: "far:/b", Seconds: c.seconds, Options: map[string]string{}})
@@ -36,22 +36,22 @@ func TestRuleOfASchedule(t *testing.T) {
 }
 
 func TestDefaultRuleGivesWayToAChosenOne(t *testing.T) {
-	usual, chosen := folder.KeepFor(time.Second), folder.Keep{Monthly: 12}
+	usual, chosen := model.KeepFor(time.Second), model.Keep{Monthly: 12}
 	if ruleOfRound(&usual, chosen, false) != nil {
 		t.Error("a default replaces a rule that was chosen later")
 	}
-	if ruleOfRound(&usual, chosen, true) == nil || ruleOfRound(&usual, folder.DefaultKeep, false) == nil || ruleOfRound(&chosen, folder.Keep{Last: 1}, false) == nil {
+	if ruleOfRound(&usual, chosen, true) == nil || ruleOfRound(&usual, model.DefaultKeep, false) == nil || ruleOfRound(&chosen, model.Keep{Last: 1}, false) == nil {
 		t.Error("a rule that the plan has shown is not set")
 	}
 }
 
 func TestPlanNamesTheStatesThatARuleRemoves(t *testing.T) {
-	l := &folder.Listing{ID: "F", Keep: folder.DefaultKeep}
+	l := &model.Listing{ID: "F", Keep: model.DefaultKeep}
 	for i := range 5 {
-		l.States = append(l.States, folder.State{Number: int64(i + 1), Whole: time.Now(), Time: time.Now().AddDate(0, 0, i-5)})
+		l.States = append(l.States, model.State{Number: int64(i + 1), Whole: time.Now(), Time: time.Now().AddDate(0, 0, i-5)})
 	}
 	j := &Job{nodes: []*node{nodeThatSays(reply{Listing: l}), nodeThatSays(reply{Listing: l})}}
-	plan := j.describeRule(&folder.Keep{Last: 3})
+	plan := j.describeRule(&model.Keep{Last: 3})
 	for i, times := range []int{1, 1, 1, 0, 0} { // The state that is to come counts too.
 		if name := l.States[i].Name(); strings.Count(plan, name) != times {
 			t.Errorf("%s should be %d times in:\n%s", name, times, plan)

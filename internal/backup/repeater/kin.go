@@ -8,7 +8,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/backup"
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/view"
 )
 
@@ -69,15 +69,15 @@ func (k *kin) learn(r *control.Resource, now time.Time) {
 }
 
 // present returns the volumes with their generations, in any order.
-func (k *kin) present() (all []folder.Volume) {
+func (k *kin) present() (all []model.Volume) {
 	for number, g := range k.volumes {
-		all = append(all, folder.Volume{Number: number, Lineage: g.Lineage})
+		all = append(all, model.Volume{Number: number, Lineage: g.Lineage})
 	}
 	return all
 }
 
 // claims returns nil if a state is of this resource's data, or they have started anew from it, or have given it up.
-func (k *kin) claims(s *folder.State) error {
+func (k *kin) claims(s *model.State) error {
 	if !backup.IsNameOf(k.resource, s.Resource) {
 		return fmt.Errorf("%w: it has the backup of %q. Choose another folder", backup.ErrForeign, s.Resource)
 	}
@@ -100,7 +100,7 @@ func (k *kin) claims(s *folder.State) error {
 }
 
 // leftBehind returns since when this node has a later generation than a state, if it has.
-func (k *kin) leftBehind(s *folder.State) (since time.Time, ok bool) {
+func (k *kin) leftBehind(s *model.State) (since time.Time, ok bool) {
 	for _, v := range s.Volumes {
 		if g := k.volumes[v.Number]; g.isSure && slices.Contains(g.Ancestors, v.Lineage.Current) && (!ok || g.since.Before(since)) {
 			since, ok = g.since, true

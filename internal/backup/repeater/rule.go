@@ -8,21 +8,21 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/internal/backup/farcopy"
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 )
 
 // This file chooses the rule by which a repeated backup keeps its states.
 
 // isDefault reports whether nobody needs to have chosen a rule.
-func isDefault(k folder.Keep) bool {
-	withoutMinutes := folder.KeepFor(time.Hour) // A schedule that was stored for a node or a receiver of 0.4 has it.
+func isDefault(k model.Keep) bool {
+	withoutMinutes := model.KeepFor(time.Hour) // A schedule that was stored for a node or a receiver of 0.4 has it.
 	withoutMinutes.Last = 60
-	return slices.Contains([]folder.Keep{folder.DefaultKeep, folder.KeepFor(time.Hour), folder.KeepFor(time.Minute), withoutMinutes}, k)
+	return slices.Contains([]model.Keep{model.DefaultKeep, model.KeepFor(time.Hour), model.KeepFor(time.Minute), withoutMinutes}, k)
 }
 
 // ruleOfRound returns the rule that a round sets, or nil. A schedule that has only a default sets it with its first state, and
 // then gives way to any rule that somebody chooses for the folder.
-func ruleOfRound(ofSchedule *folder.Keep, ofFolder folder.Keep, isFirst bool) *folder.Keep {
+func ruleOfRound(ofSchedule *model.Keep, ofFolder model.Keep, isFirst bool) *model.Keep {
 	if ofSchedule != nil && isDefault(*ofSchedule) && !isDefault(ofFolder) && !isFirst {
 		return nil
 	}
@@ -30,7 +30,7 @@ func ruleOfRound(ofSchedule *folder.Keep, ofFolder folder.Keep, isFirst bool) *f
 }
 
 // withRule returns a schedule whose options give a rule.
-func withRule(s farcopy.Schedule, k folder.Keep) *farcopy.Schedule {
+func withRule(s farcopy.Schedule, k model.Keep) *farcopy.Schedule {
 	s.Options = maps.Clone(s.Options)
 	for name, count := range map[string]int{"last": k.Last, "minutely": k.Minutely, "hourly": k.Hourly, "daily": k.Daily} {
 		if count > 0 {
@@ -41,19 +41,19 @@ func withRule(s farcopy.Schedule, k folder.Keep) *farcopy.Schedule {
 }
 
 // chooseRule completes a schedule that has no rule, unless a folder has a rule that somebody has chosen. It returns nil then.
-func (j *Job) chooseRule(want *farcopy.Schedule) (*farcopy.Schedule, *folder.Keep) {
+func (j *Job) chooseRule(want *farcopy.Schedule) (*farcopy.Schedule, *model.Keep) {
 	if j.Keep != nil {
 		return want, j.Keep
 	}
 	if slices.ContainsFunc(j.senders(), func(n *node) bool { return n.Listing != nil && !isDefault(n.Listing.Keep) }) {
 		return want, nil
 	}
-	k := folder.KeepFor(want.Period())
+	k := model.KeepFor(want.Period())
 	return withRule(*want, k), &k
 }
 
 // describeRule names the rule, and the states that it removes from each folder.
-func (j *Job) describeRule(k *folder.Keep) string {
+func (j *Job) describeRule(k *model.Keep) string {
 	var text strings.Builder
 	if k != nil {
 		text.WriteString("States are kept by the rule " + k.String() + ".\n")

@@ -14,7 +14,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/internal/backup"
 	"github.com/urbd/urbd/internal/backup/farcopy"
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/ondisk/removed"
 	"github.com/urbd/urbd/internal/pause"
@@ -37,9 +37,9 @@ const (
 type surroundings struct {
 	now      func() moment
 	resource func() *control.Resource // It is nil if the resource is not up.
-	list     func(context.Context) (folder.Listing, error)
+	list     func(context.Context) (model.Listing, error)
 	askPeers func(context.Context, *control.Resource) (peerReport, error)
-	send     func(ctx context.Context, folderID string, rule *folder.Keep, progress func(backup.Step, int64, int64)) (backup.Result, error)
+	send     func(ctx context.Context, folderID string, rule *model.Keep, progress func(backup.Step, int64, int64)) (backup.Result, error)
 	tend     func(context.Context) error
 	tell     func(farcopy.Status) error
 	removed  func() []removed.Node // The nodes that were removed in their absence.
@@ -51,7 +51,7 @@ type runner struct {
 	surroundings
 	name     string
 	schedule farcopy.Schedule
-	rule     *folder.Keep // It is what the options of the schedule give, or nil.
+	rule     *model.Keep // It is what the options of the schedule give, or nil.
 	log      zerolog.Logger
 	turn     turn
 	watch    watch
@@ -83,9 +83,9 @@ func Run(ctx context.Context, b *farcopy.Backup, o backup.Options, attachments f
 			r, _ := promoter.Look(o.Resource) // health says why a resource is not there.
 			return r
 		},
-		list:     func(ctx context.Context) (folder.Listing, error) { return list(ctx, o.Place) },
+		list:     func(ctx context.Context) (model.Listing, error) { return list(ctx, o.Place) },
 		askPeers: func(ctx context.Context, r *control.Resource) (peerReport, error) { return askPeers(ctx, r, b.Folder) },
-		send: func(ctx context.Context, folderID string, rule *folder.Keep, progress func(backup.Step, int64, int64)) (backup.Result, error) {
+		send: func(ctx context.Context, folderID string, rule *model.Keep, progress func(backup.Step, int64, int64)) (backup.Result, error) {
 			o := o
 			o.Keep = rule
 			// The look has just found the folder.
@@ -101,7 +101,7 @@ func Run(ctx context.Context, b *farcopy.Backup, o backup.Options, attachments f
 			return nodes
 		},
 		giveUp: func(ctx context.Context, state string) error {
-			_, err := o.Place.Hold(ctx, state, folder.GivenUp, io.Discard)
+			_, err := o.Place.Hold(ctx, state, model.GivenUp, io.Discard)
 			return err
 		},
 	}
@@ -193,7 +193,7 @@ func (r *runner) isAheadByRemovedNode(resource *control.Resource) bool {
 // giveUpNewest lets the backup go on behind the state that is ahead.
 func (r *runner) giveUpNewest(ctx context.Context, resource *control.Resource) {
 	s := r.seen.ahead
-	_, r.lookErr = within(ctx, r.isLooking, func(ctx context.Context) (folder.Listing, error) { return folder.Listing{}, r.giveUp(ctx, s.Name()) })
+	_, r.lookErr = within(ctx, r.isLooking, func(ctx context.Context) (model.Listing, error) { return model.Listing{}, r.giveUp(ctx, s.Name()) })
 	if r.lookErr == nil {
 		r.log.Warn().Str("state", s.Name()).Str("sender", s.Node).Msg("a state of a removed node has writes that the cluster lacks: it stays for good, and the backup goes on")
 		r.sendErr, r.turn.failures, r.restsUntil = nil, 0, time.Time{}

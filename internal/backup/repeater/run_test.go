@@ -17,7 +17,7 @@ import (
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/backup"
 	"github.com/urbd/urbd/internal/backup/farcopy"
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/ondisk/removed"
 	"github.com/urbd/urbd/internal/view"
 )
@@ -29,7 +29,7 @@ type stage struct {
 	alpha, beta, gamma *actor
 
 	mu      sync.Mutex
-	listing folder.Listing
+	listing model.Listing
 	listErr error
 	taken   map[int64]time.Time // The true instant of each state.
 	tends   int
@@ -49,7 +49,7 @@ type actor struct {
 func onStage(t *testing.T, period time.Duration, play func(*stage)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &stage{t: t, schedule: farcopy.Schedule{Folder: "far:/b", Seconds: int64(period / time.Second), FolderID: "F"},
-			listing: folder.Listing{ID: "F"}, taken: map[int64]time.Time{},
+			listing: model.Listing{ID: "F"}, taken: map[int64]time.Time{},
 			alpha: &actor{name: "alpha", generation: 100}, beta: &actor{name: "beta", id: 1, generation: 100}, gamma: &actor{name: "gamma", id: 2, generation: 100}}
 		play(s)
 	})
@@ -79,7 +79,7 @@ func (s *stage) surroundingsOf(a *actor) surroundings {
 			return m
 		},
 		resource: func() (r *control.Resource) { s.change(func() { r = s.resourceOn(a) }); return r },
-		list: func(context.Context) (l folder.Listing, err error) {
+		list: func(context.Context) (l model.Listing, err error) {
 			s.change(func() {
 				if l, err = s.listing, s.listErr; a.lacksKey {
 					err = errors.New("no key")
@@ -92,7 +92,7 @@ func (s *stage) surroundingsOf(a *actor) surroundings {
 			s.change(func() { p = peerReport{s.alpha.status, time.Now().Add(s.alpha.clockError), "alpha"} })
 			return p, nil
 		},
-		send: func(ctx context.Context, _ string, _ *folder.Keep, _ func(backup.Step, int64, int64)) (backup.Result, error) {
+		send: func(ctx context.Context, _ string, _ *model.Keep, _ func(backup.Step, int64, int64)) (backup.Result, error) {
 			return s.send(ctx, a)
 		},
 		removed: func() []removed.Node { return nil },
@@ -120,8 +120,8 @@ func (s *stage) resourceOn(a *actor) *control.Resource {
 
 // add stores a state that was taken some time ago.
 func (s *stage) add(a *actor, ago time.Duration) {
-	state := folder.State{Number: int64(len(s.taken) + 1), Whole: time.Now(), Resource: "db", Node: a.name,
-		Time: time.Now().Add(a.clockError - ago), Volumes: []folder.Volume{{Lineage: view.LineageOf(a.generation, []uint64{a.earlier})}}}
+	state := model.State{Number: int64(len(s.taken) + 1), Whole: time.Now(), Resource: "db", Node: a.name,
+		Time: time.Now().Add(a.clockError - ago), Volumes: []model.Volume{{Lineage: view.LineageOf(a.generation, []uint64{a.earlier})}}}
 	s.taken[state.Number] = time.Now().Add(-ago)
 	s.listing.States = append(s.listing.States[max(len(s.listing.States)-3, 0):], state)
 }
@@ -266,7 +266,7 @@ func TestFolderThatIsNotWhatItWas(t *testing.T) {
 		hasState bool
 	}{
 		"has vanished":       {func(s *stage) { s.listErr = errVanished }, false},
-		"is mounted. If":     {func(s *stage) { s.listing = folder.Listing{ID: "new"} }, false},
+		"is mounted. If":     {func(s *stage) { s.listing = model.Listing{ID: "new"} }, false},
 		"is not the one":     {func(s *stage) { s.listing.ID = "new" }, true},
 		"have been changed":  {func(s *stage) { s.listing.IsTouched, s.listing.IsBusy = true, true }, false},
 		"no route":           {func(s *stage) { s.listErr = errors.New("no route") }, true},
@@ -275,7 +275,7 @@ func TestFolderThatIsNotWhatItWas(t *testing.T) {
 		onStage(t, day, func(s *stage) {
 			s.start()
 			s.expectGood(50*time.Second, s.beta, time.Minute)
-			var before folder.Listing
+			var before model.Listing
 			s.change(func() {
 				before, before.States = s.listing, nil
 				before.States = slices.Clone(s.listing.States)

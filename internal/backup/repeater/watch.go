@@ -6,7 +6,7 @@ import (
 	"maps"
 	"time"
 
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 )
 
 // This file decides which state of the folder counts as the backup, and how old its data are. It has no I/O and no clock.
@@ -25,9 +25,9 @@ type sight struct {
 	isBusy  bool // Somebody is sending.
 	isOwed  bool // A state is due at once, however young the newest is.
 	damaged int  // So many states cannot be restored.
-	rule    folder.Keep
-	ahead   *folder.State // It is as farcopy.Status.Ahead, or nil.
-	fault   error         // What is wrong with the folder, or nil.
+	rule    model.Keep
+	ahead   *model.State // It is as farcopy.Status.Ahead, or nil.
+	fault   error        // What is wrong with the folder, or nil.
 
 	isBarred bool // The folder refuses this node's data for good. An attempt would only keep the cluster from the folder.
 }
@@ -50,9 +50,9 @@ type watch struct {
 }
 
 // see takes a listing that was made between began and now.
-func (w *watch) see(l *folder.Listing, began time.Time, now moment) (s sight) {
+func (w *watch) see(l *model.Listing, began time.Time, now moment) (s sight) {
 	s.isBusy, s.rule = l.IsBusy, l.Keep
-	var newest folder.State
+	var newest model.State
 	if len(l.States) > 0 {
 		newest = l.States[len(l.States)-1]
 	}
@@ -71,7 +71,7 @@ func (w *watch) see(l *folder.Listing, began time.Time, now moment) (s sight) {
 	if newest.Number == 0 {
 		return s
 	}
-	if s.fault = folder.RefuseGivenUp(l.States, w.own.present()); s.fault != nil {
+	if s.fault = model.RefuseGivenUp(l.States, w.own.present()); s.fault != nil {
 		s.isBarred = true
 		return s
 	}
@@ -121,7 +121,7 @@ func (w *watch) see(l *folder.Listing, began time.Time, now moment) (s sight) {
 }
 
 // instantOf returns when a state was taken at the earliest, or zero.
-func (w *watch) instantOf(s *folder.State, now moment) time.Time {
+func (w *watch) instantOf(s *model.State, now moment) time.Time {
 	const tolerance = 2 * time.Second // Clocks that are kept in step differ by less.
 	var earliest time.Time
 	for number, at := range w.notBegun {

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/pattern"
 )
 
@@ -61,7 +61,7 @@ func (r *Repository) check(ctx context.Context, c *catalog, extent ...string) (e
 	if newest := c.newest(); newest != nil {
 		damage.Data = newest.key
 	}
-	return errors.Join(fmt.Errorf("%w: %w. Run '%s'", folder.ErrDamaged, err, RepairCommand), r.recordDamage(ctx, c, damage))
+	return errors.Join(fmt.Errorf("%w: %w. Run '%s'", model.ErrDamaged, err, RepairCommand), r.recordDamage(ctx, c, damage))
 }
 
 // recordDamage stores a note of damage, and applies it to c. restic needs the index, a lock and room for that. Without them this

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 )
 
 func TestSnapshotReadsTheRepositoryBack(t *testing.T) {
@@ -24,7 +24,7 @@ func TestSnapshotReadsTheRepositoryBack(t *testing.T) {
 		w.catalog.notes[i].of.Host = hostPrefix
 	}
 	w.request.IsUrgent, w.catalog.Tended = true, time.Now().Add(-tendPeriod)
-	if _, err := w.Prune(t.Context(), nil); !errors.Is(err, folder.ErrDamaged) || !strings.Contains(err.Error(), RepairCommand) {
+	if _, err := w.Prune(t.Context(), nil); !errors.Is(err, model.ErrDamaged) || !strings.Contains(err.Error(), RepairCommand) {
 		t.Errorf("a missing pack gives %v", err)
 	}
 }

@@ -12,7 +12,7 @@ import (
 
 	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/backup/farcopy"
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/filelock"
 	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/stored"
@@ -84,7 +84,7 @@ func (c *catalog) isRepairedSince(repairTurn int64) bool {
 type inventory struct {
 	farcopy.Findings
 	ID         string            `json:"id"`
-	Keep       folder.Keep       `json:"keep"`
+	Keep       model.Keep        `json:"keep"`
 	RepairTurn int64             `json:"repair-turn"`
 	States     []rememberedState `json:"states"`
 	Changed    time.Time         `json:"changed"`
@@ -101,8 +101,8 @@ func (s *state) remembered() rememberedState {
 	return rememberedState{s.key, s.Number, s.Time, slices.Concat(s.Holds)}
 }
 
-func (s rememberedState) state() folder.State {
-	return folder.State{Number: s.Number, Source: folder.Source{Time: s.Time}, Holds: s.Holds}
+func (s rememberedState) state() model.State {
+	return model.State{Number: s.Number, Source: model.Source{Time: s.Time}, Holds: s.Holds}
 }
 
 // String returns the name of the state, with those of its snapshots.
@@ -128,7 +128,7 @@ func (old inventory) after(c *catalog) inventory {
 		old.States = nil
 	}
 	var gone []rememberedState
-	var all []folder.State
+	var all []model.State
 	for _, s := range old.States {
 		if c.state(s.Key) == nil {
 			s.Holds = c.unreleased(s)
@@ -141,7 +141,7 @@ func (old inventory) after(c *catalog) inventory {
 			next.States = append(next.States, s.remembered())
 		}
 	}
-	slices.SortStableFunc(all, func(a, b folder.State) int { return compareStates(&a, &b) })
+	slices.SortStableFunc(all, func(a, b model.State) int { return compareStates(&a, &b) })
 	neededThen, neededNow := old.Keep.Needed(all), next.Keep.Needed(all)
 	for _, s := range gone {
 		if neededThen[s.Number] && neededNow[s.Number] {
@@ -189,7 +189,7 @@ func (m Memory) takeInventory(c *catalog, began time.Time) {
 
 // noteOpenError lets health know of a listing that has failed although the store has answered.
 func (m Memory) noteOpenError(err error) {
-	hasAnswered := slices.ContainsFunc([]error{ErrPassword, errBadKey, errMissing, folder.ErrDamaged}, func(kind error) bool { return errors.Is(err, kind) })
+	hasAnswered := slices.ContainsFunc([]error{ErrPassword, errBadKey, errMissing, model.ErrDamaged}, func(kind error) bool { return errors.Is(err, kind) })
 	if !hasAnswered || !m.HasNodeKeys {
 		return
 	}

@@ -6,14 +6,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 )
 
 func TestWhichStatesHaveVanished(t *testing.T) {
 	// The rule keeps the states 3 and 4, with the keys 5 and 7. State 1, with the key 1, is a snapshot.
 	fill := func() *shelf {
 		s := &shelf{now: time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)}
-		s.note("rule", note{Settings: &settings{ID: "R", Keep: folder.Keep{Last: 2}}})
+		s.note("rule", note{Settings: &settings{ID: "R", Keep: model.Keep{Last: 2}}})
 		s.state(1, "snapshot.a")
 		for number := range int64(3) {
 			s.state(2 + number)
@@ -28,7 +28,7 @@ func TestWhichStatesHaveVanished(t *testing.T) {
 		"the rule removes a state":   {nil, []string{"data-3", "note-3"}, nil},
 		"a new state displaces one":  {func(s *shelf) { s.state(5) }, []string{"data-5", "note-5"}, nil},
 		"a new rule removes a state": {func(s *shelf) { s.note("new", note{Settings: &settings{ID: "R"}}) }, []string{"data-5"}, nil},
-		"a wider rule comes too late": {func(s *shelf) { s.note("new", note{Settings: &settings{ID: "R", Keep: folder.Keep{Last: 9}}}) },
+		"a wider rule comes too late": {func(s *shelf) { s.note("new", note{Settings: &settings{ID: "R", Keep: model.Keep{Last: 9}}}) },
 			[]string{"data-3"}, nil},
 		"a snapshot is deleted":     {func(s *shelf) { s.note("end", note{Data: "1", Release: []string{"snapshot.a"}}) }, []string{"data-1", "note-1"}, nil},
 		"a repair accepts the loss": {func(s *shelf) { s.note("repair", note{IsMended: true}) }, []string{"data-1"}, nil},

@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/stored"
 )
 
@@ -47,22 +47,22 @@ type note struct {
 	IsMended bool      `json:"mended,omitempty"`   // The whole repository has passed a check, so no earlier Damage counts.
 
 	// Data is the key of the snapshot that the rest is about.
-	Data    string        `json:"data,omitempty"`
-	Tree    string        `json:"tree,omitempty"`    // With State. A snapshot that somebody has rewritten has another tree.
-	State   *folder.State `json:"state,omitempty"`   // The data are this state. The note's file has their table.
-	Hold    string        `json:"hold,omitempty"`    // This holder needs the state.
-	Release []string      `json:"release,omitempty"` // These holders no longer do.
-	Damage  string        `json:"damage,omitempty"`  // A read has failed. States share their data, so all are in doubt.
+	Data    string       `json:"data,omitempty"`
+	Tree    string       `json:"tree,omitempty"`    // With State. A snapshot that somebody has rewritten has another tree.
+	State   *model.State `json:"state,omitempty"`   // The data are this state. The note's file has their table.
+	Hold    string       `json:"hold,omitempty"`    // This holder needs the state.
+	Release []string     `json:"release,omitempty"` // These holders no longer do.
+	Damage  string       `json:"damage,omitempty"`  // A read has failed. States share their data, so all are in doubt.
 
 	of snapshot
 }
 
 type settings struct {
-	ID      string      `json:"id"` // It is as that of a folder.
-	Keep    folder.Keep `json:"keep"`
-	Tended  time.Time   `json:"tended"`           // When a part was last read back, and the repository pruned.
-	Part    int         `json:"part"`             // So many parts have been read back.
-	Checked time.Time   `json:"checked,omitzero"` // When the last part was last read back.
+	ID      string     `json:"id"` // It is as that of a folder.
+	Keep    model.Keep `json:"keep"`
+	Tended  time.Time  `json:"tended"`           // When a part was last read back, and the repository pruned.
+	Part    int        `json:"part"`             // So many parts have been read back.
+	Checked time.Time  `json:"checked,omitzero"` // When the last part was last read back.
 }
 
 // snapshot is what restic lists of one.
@@ -85,9 +85,9 @@ func (s *snapshot) tag(prefix string) string {
 
 func (s *snapshot) hasOwnHost() bool { return strings.HasPrefix(s.Host, hostPrefix) }
 
-// state is a folder.State with its snapshots.
+// state is a model.State with its snapshots.
 type state struct {
-	folder.State
+	model.State
 	key        string
 	data, note snapshot
 
@@ -133,7 +133,7 @@ func (r *Repository) readCatalog(ctx context.Context) (*catalog, error) {
 }
 
 func catalogOf(all []snapshot, unreadable ...string) (*catalog, error) {
-	c := &catalog{snapshots: all, unreadable: unreadable, settings: settings{Keep: folder.DefaultKeep}}
+	c := &catalog{snapshots: all, unreadable: unreadable, settings: settings{Keep: model.DefaultKeep}}
 	for _, s := range all {
 		if text := s.tag(noteTag); text != "" {
 			n, err := decodeNote(s, text)
@@ -154,7 +154,7 @@ func catalogOf(all []snapshot, unreadable ...string) (*catalog, error) {
 	return c, nil
 }
 
-func compareStates(a, b *folder.State) int {
+func compareStates(a, b *model.State) int {
 	return cmp.Or(cmp.Compare(a.Number, b.Number), a.Time.Compare(b.Time))
 }
 
@@ -168,7 +168,7 @@ func (c *catalog) recoverSettings() {
 		}
 	}
 	if c.hasLostSettings() {
-		c.Keep = folder.Keep{Last: folder.MaxKept}
+		c.Keep = model.Keep{Last: model.MaxKept}
 	}
 }
 
@@ -193,7 +193,7 @@ func decodeNote(s snapshot, text string) (n note, _ error) {
 		err = noteKind.Refuse(name, n.Settings.Keep.Check())
 	}
 	if n.of = s; err != nil {
-		return n, fmt.Errorf("%w: %w", folder.ErrDamaged, err)
+		return n, fmt.Errorf("%w: %w", model.ErrDamaged, err)
 	}
 	return n, nil
 }
@@ -304,17 +304,17 @@ func (c *catalog) newest() *state {
 	return &c.states[len(c.states)-1]
 }
 
-// choose is folder.Choose.
+// choose is model.Choose.
 func (c *catalog) choose(word string) (*state, error) {
-	chosen, err := folder.Choose(c.listing().States, word)
+	chosen, err := model.Choose(c.listing().States, word)
 	if err != nil {
 		return nil, err
 	}
 	return &c.states[slices.IndexFunc(c.states, func(s state) bool { return s.Number == chosen.Number && s.Time.Equal(chosen.Time) })], nil
 }
 
-func (c *catalog) listing() folder.Listing {
-	l := folder.Listing{ID: c.ID, Keep: c.Keep, ReadsBack: true, ReadBack: c.Checked, TakesSeveral: true, IsInDoubt: c.damage != ""}
+func (c *catalog) listing() model.Listing {
+	l := model.Listing{ID: c.ID, Keep: c.Keep, ReadsBack: true, ReadBack: c.Checked, TakesSeveral: true, IsInDoubt: c.damage != ""}
 	for _, s := range c.states {
 		if c.damage != "" && !s.isVerified {
 			s.Whole = time.Time{}

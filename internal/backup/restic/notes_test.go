@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 )
 
 // A shelf is the list of a repository's snapshots. Each has a name for its ID.
@@ -34,8 +34,8 @@ func (s *shelf) note(id string, n note) {
 func (s *shelf) state(number int64, holds ...string) {
 	key := fmt.Sprint(len(s.all))
 	s.data(key)
-	source := folder.Source{Time: s.now, Volumes: []folder.Volume{{Size: 512}}}
-	s.note("note-"+key, note{Data: key, Tree: "tree-" + key, State: &folder.State{Number: number, Source: source, Whole: s.now, Holds: holds}})
+	source := model.Source{Time: s.now, Volumes: []model.Volume{{Size: 512}}}
+	s.note("note-"+key, note{Data: key, Tree: "tree-" + key, State: &model.State{Number: number, Source: source, Whole: s.now, Holds: holds}})
 }
 
 func numbersOf(c *catalog) (numbers []int64) {
@@ -49,14 +49,14 @@ func numbersOf(c *catalog) (numbers []int64) {
 func TestForgetsOnlyWhatNobodyNeeds(t *testing.T) {
 	s := &shelf{now: time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)}
 	s.all = append(s.all, snapshot{ID: "foreign", Tags: []string{dataTag + "x"}})
-	s.note("old-rule", note{Settings: &settings{ID: "R", Keep: folder.DefaultKeep}})
+	s.note("old-rule", note{Settings: &settings{ID: "R", Keep: model.DefaultKeep}})
 	s.data("old-orphan")
 	s.state(1, "snapshot.a") // Its key is 3.
 	s.state(2, "snapshot.b") // Its key is 5.
 	s.note("deleted", note{Data: "5", Release: []string{"snapshot.b"}})
 	s.note("damage", note{Data: "3", Damage: "rot"})
 	s.note("mended", note{IsMended: true})
-	s.note("rule", note{Settings: &settings{ID: "R", Keep: folder.Keep{Last: 1}}})
+	s.note("rule", note{Settings: &settings{ID: "R", Keep: model.Keep{Last: 1}}})
 	s.now = s.now.Add(orphanAge)
 	s.data("young-orphan")
 	s.state(3)
@@ -101,7 +101,7 @@ func TestDataAreAStateOnlyAsTheyWereNoted(t *testing.T) {
 	if l := c.listing(); l.IsInDoubt || l.States[0].Damage == "" || !l.States[0].Whole.IsZero() || l.States[1].Whole.IsZero() {
 		t.Errorf("only the state with rewritten data is damaged, and it gives %+v", l)
 	}
-	if c.Keep = (folder.Keep{Last: 1}); !slices.Contains(c.unneeded(), "data-0") {
+	if c.Keep = (model.Keep{Last: 1}); !slices.Contains(c.unneeded(), "data-0") {
 		t.Errorf("the rule forgets only %q", c.unneeded())
 	}
 	original := snapshot{ID: "original", Tree: "tree-0", Tags: s.all[0].Tags}
@@ -109,7 +109,7 @@ func TestDataAreAStateOnlyAsTheyWereNoted(t *testing.T) {
 		t.Errorf("beside the original data it gives %+v, %v", c, err)
 	}
 	s.all[1].Tags[1] = s.all[1].Tags[1][:100]
-	if _, err := catalogOf(s.all); !errors.Is(err, folder.ErrDamaged) {
+	if _, err := catalogOf(s.all); !errors.Is(err, model.ErrDamaged) {
 		t.Errorf("a note that is cut short gives %v", err)
 	}
 }

@@ -18,7 +18,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/jsonform"
 	"github.com/urbd/urbd/internal/pattern"
 	"github.com/urbd/urbd/internal/pause"
@@ -48,18 +48,18 @@ type Repository struct {
 // These are the failures of restic that its callers tell apart.
 var (
 	ErrPassword = errors.New("the password does not open the repository. Check the file of --password-file or --env-file")
-	errLocked   = fmt.Errorf("%w, or a restic that was killed has left a lock", folder.ErrBusy)
+	errLocked   = fmt.Errorf("%w, or a restic that was killed has left a lock", model.ErrBusy)
 	errMissing  = missing{}
 	errFaulty   = errors.New("restic has found errors in the repository")
 	errBadKey   = errors.New("the repository's file config or a key file in keys/ is damaged. Put a good copy of it into the store")
 	errTimeout  = errors.New("the store has not answered restic")
 )
 
-// missing is folder.ErrNoCatalog in the words of this place.
+// missing is model.ErrNoCatalog in the words of this place.
 type missing struct{}
 
 func (missing) Error() string { return "it holds no backup. Check the name of the repository" }
-func (missing) Unwrap() error { return folder.ErrNoCatalog }
+func (missing) Unwrap() error { return model.ErrNoCatalog }
 
 // Restic before 0.17 exits with 1 for every failure, so its words have to tell them apart.
 var (

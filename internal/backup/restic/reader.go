@@ -11,7 +11,7 @@ import (
 	"sync"
 
 	"github.com/urbd/urbd/internal/backup/block"
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/view"
 )
 
@@ -49,7 +49,7 @@ func fetchesOf(p *pieces) (kept, ahead int) {
 	return kept, kept / 2
 }
 
-// NewReader opens the state that word names, as for folder.Choose.
+// NewReader opens the state that word names, as for model.Choose.
 func (r *Repository) NewReader(ctx context.Context, word string) (*Reader, error) {
 	s, t, err := r.openState(ctx, word)
 	if err != nil {
@@ -75,13 +75,13 @@ func (r *Repository) openState(ctx context.Context, word string) (*state, *table
 		return nil, nil, err
 	}
 	if s.isLost {
-		return nil, nil, fmt.Errorf("%w: %s: %s", folder.ErrDamaged, s.Name(), s.Damage)
+		return nil, nil, fmt.Errorf("%w: %s: %s", model.ErrDamaged, s.Name(), s.Damage)
 	}
 	t, err := r.readTable(ctx, s)
 	return s, t, err
 }
 
-func (r *Reader) State() folder.State { return r.state.State }
+func (r *Reader) State() model.State { return r.state.State }
 
 func (r *Reader) Attachments() (map[string][]byte, error) { return r.table.Attachments, nil }
 
@@ -158,7 +158,7 @@ func (r *Reader) piece(ctx context.Context, id pieceID, next []int64) (_ []byte,
 		r.fetches, f.digest = []*fetch{f}, sha256.Sum256(f.data)
 	}
 	if f.digest != id.volume.entries[id.index].digest {
-		return nil, fmt.Errorf("%w: %s of %s does not fit its hash", folder.ErrDamaged, path, r.state.Name())
+		return nil, fmt.Errorf("%w: %s of %s does not fit its hash", model.ErrDamaged, path, r.state.Name())
 	}
 	r.isWhole[id] = true
 	return f.data, nil
@@ -171,7 +171,7 @@ func (r *Reader) volume(number int) (*pieces, error) {
 	return nil, fmt.Errorf("the state %s has no volume %d: 'urbdadm backup --list' shows the volumes", r.state.Name(), number)
 }
 
-func (r *Reader) Check(ctx context.Context, progress folder.Progress) error {
+func (r *Reader) Check(ctx context.Context, progress model.Progress) error {
 	var done, total int64
 	for _, p := range r.table.Volumes {
 		total += p.Size
@@ -287,7 +287,7 @@ func (r *Reader) Extent(_ context.Context, volume int, run block.Run) (block.Run
 }
 
 // Differences finds the pieces that differ by their digests. It then fetches those, to tell the blocks.
-func (r *Reader) Differences(ctx context.Context, volume int, present io.ReaderAt, base string, found func(block.Run), progress folder.Progress) error {
+func (r *Reader) Differences(ctx context.Context, volume int, present io.ReaderAt, base string, found func(block.Run), progress model.Progress) error {
 	p, err := r.volume(volume)
 	if err != nil {
 		return err

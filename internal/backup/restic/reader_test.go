@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/urbd/urbd/internal/backup/block"
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 )
 
 // A folder stands in for the mount.
@@ -67,7 +67,7 @@ func TestReaderHandsOnOnlyPiecesThatFit(t *testing.T) {
 	err = r.Read(t.Context(), 0, func(b *block.Batch) error {
 		return b.Each(func(_ block.Run, data []byte, _ []block.Hash) error { got = append(got, data...); return nil })
 	})
-	if !errors.Is(err, folder.ErrDamaged) || !bytes.Equal(got, good) {
+	if !errors.Is(err, model.ErrDamaged) || !bytes.Equal(got, good) {
 		t.Errorf("it has handed on %d bytes, and ended with %v", len(got), err)
 	}
 }

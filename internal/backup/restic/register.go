@@ -6,7 +6,7 @@ import (
 	"io"
 	"slices"
 
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 )
 
 // This file is for a location that has many repositories. restic can neither list them nor remove one. So one more repository,
@@ -15,7 +15,7 @@ import (
 // entryTag, with a name as its value, marks the snapshot that is an entry of a register.
 const entryTag = "urbd-entry="
 
-// Entries returns the names in a register. The error is folder.ErrNoCatalog if there is no register.
+// Entries returns the names in a register. The error is model.ErrNoCatalog if there is no register.
 func (r *Repository) Entries(ctx context.Context) (names []string, _ error) {
 	c, err := r.readCatalog(ctx)
 	if err != nil {
@@ -58,7 +58,7 @@ func (r *Repository) Strike(ctx context.Context, name string) error {
 
 // Empty removes all states and frees their room, unless isNeeded is true for one of them. No sender may be at work. Only the
 // configuration and the key of the repository stay, and the snapshots of other programs.
-func (r *Repository) Empty(ctx context.Context, isNeeded func(folder.State) bool) (isEmpty bool, _ error) {
+func (r *Repository) Empty(ctx context.Context, isNeeded func(model.State) bool) (isEmpty bool, _ error) {
 	c, err := r.readCatalog(ctx)
 	if errors.Is(err, errMissing) {
 		return true, nil

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/urbd/urbd/internal/backup/block"
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/prose"
 )
 
@@ -33,7 +33,7 @@ func (r *Repository) repair(ctx context.Context, c *catalog) error {
 		if s.isLost {
 			continue
 		}
-		if _, err := r.readTable(ctx, &s); errors.Is(err, folder.ErrDamaged) {
+		if _, err := r.readTable(ctx, &s); errors.Is(err, model.ErrDamaged) {
 			return fmt.Errorf("%w. Give this one up with 'restic forget %.8s %.8s', and repeat the command", err, s.note.ID, s.data.ID)
 		} else if err != nil {
 			return err
@@ -53,7 +53,7 @@ func (r *Repository) repair(ctx context.Context, c *catalog) error {
 	}
 	*c = *fresh
 	if len(c.unreadable) > 0 {
-		return fmt.Errorf("%w: %w", folder.ErrDamaged, c.unreadableError())
+		return fmt.Errorf("%w: %w", model.ErrDamaged, c.unreadableError())
 	}
 	return nil
 }
@@ -80,7 +80,7 @@ func (r *Repository) salvage(ctx context.Context, c *catalog, found error) error
 		if s.isLost {
 			continue
 		}
-		if err := r.verify(ctx, &s, isIntact); errors.Is(err, folder.ErrDamaged) {
+		if err := r.verify(ctx, &s, isIntact); errors.Is(err, model.ErrDamaged) {
 			keys, names = append(keys, s.key), append(names, s.remembered().String())
 		} else if err != nil {
 			return errors.Join(found, err)
@@ -99,11 +99,11 @@ func (r *Repository) salvage(ctx context.Context, c *catalog, found error) error
 		return fmt.Errorf("%w: %s. That costs %s, which are %d of %d states. The volume may still have the lost data: "+
 			"run 'restic repair packs' on the corrupt packs, which needs restic 0.17, make a backup with --force, and run '%s' again. "+
 			"Good copies of the files help too. Only if neither does, give the lost states up with 'restic forget %s', and repair again",
-			folder.ErrDamaged, c.damage, prose.List(names, "and"), len(names), len(c.states), RepairCommand, strings.Join(ids, " "))
+			model.ErrDamaged, c.damage, prose.List(names, "and"), len(names), len(c.states), RepairCommand, strings.Join(ids, " "))
 	}
 	err := r.removeUnusedDamage(ctx, c)
 	if err != nil {
-		return fmt.Errorf("%w: %s. No state needs what is damaged, but it could not be removed: %w", folder.ErrDamaged, c.damage, err)
+		return fmt.Errorf("%w: %s. No state needs what is damaged, but it could not be removed: %w", model.ErrDamaged, c.damage, err)
 	}
 	return nil
 }

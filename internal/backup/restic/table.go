@@ -11,7 +11,7 @@ import (
 	"io"
 	"slices"
 
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/stored"
 )
 
@@ -116,7 +116,7 @@ func (t *table) write(w io.Writer) error {
 
 // readTable returns the table of a state.
 func (r *Repository) readTable(ctx context.Context, s *state) (*table, error) {
-	length := int64(2 * folder.MaxAttachments) // It is an estimate, which keeps the buffer from doubling.
+	length := int64(2 * model.MaxAttachments) // It is an estimate, which keeps the buffer from doubling.
 	for _, v := range s.Volumes {
 		length += (v.Size/pieceSizeFor(v.Size) + 1) * entrySize
 	}
@@ -130,12 +130,12 @@ func (r *Repository) readTable(ctx context.Context, s *state) (*table, error) {
 		if refused, is := errors.AsType[*stored.Error](err); is && refused.IsOfLaterRelease {
 			return nil, err
 		}
-		return nil, fmt.Errorf("%w: %w", folder.ErrDamaged, err)
+		return nil, fmt.Errorf("%w: %w", model.ErrDamaged, err)
 	}
-	fits := func(p *pieces, v folder.Volume) bool {
+	fits := func(p *pieces, v model.Volume) bool {
 		return p != nil && p.Number == v.Number && p.Size == v.Size && p.PieceSize > 0 && p.PieceSize%mib == 0 && p.PieceSize <= 1<<30
 	}
-	misfit := fmt.Errorf("%w: %w", folder.ErrDamaged, tableKind.Refuse(name, errors.New("it does not fit the state")))
+	misfit := fmt.Errorf("%w: %w", model.ErrDamaged, tableKind.Refuse(name, errors.New("it does not fit the state")))
 	if !slices.EqualFunc(t.Volumes, s.Volumes, fits) {
 		return nil, misfit
 	}
@@ -173,7 +173,7 @@ func (r *Repository) readFile(ctx context.Context, s *state, in snapshot, path s
 		case c.state(s.key) == nil:
 			return nil, fmt.Errorf("the state %s has been removed while it was read. Keep a state with 'urbdadm backup --pin' first", s.Name())
 		case isAgain:
-			return nil, fmt.Errorf("%w: %s of %s cannot be read: %w", folder.ErrDamaged, path, s.Name(), failure)
+			return nil, fmt.Errorf("%w: %s of %s cannot be read: %w", model.ErrDamaged, path, s.Name(), failure)
 		}
 	}
 }

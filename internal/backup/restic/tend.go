@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 )
 
 // This file does all that needs no volume.
@@ -27,9 +27,9 @@ const (
 const RepairCommand = "urbdadm backup RESOURCE --repair"
 
 // Do is folder.Do.
-func (r *Repository) Do(ctx context.Context, o folder.Order) (out folder.Outcome, _ error) {
+func (r *Repository) Do(ctx context.Context, o model.Order) (out model.Outcome, _ error) {
 	c, err := r.readCatalog(ctx)
-	if isNew := errors.Is(err, errMissing) || err == nil && c.isNew(); isNew && o.Task == folder.Create {
+	if isNew := errors.Is(err, errMissing) || err == nil && c.isNew(); isNew && o.Task == model.Create {
 		c, err = r.create(ctx, c, "")
 	} else if isNew {
 		err = errMissing
@@ -38,7 +38,7 @@ func (r *Repository) Do(ctx context.Context, o folder.Order) (out folder.Outcome
 		return out, err
 	}
 	var s *state
-	if o.Task == folder.Hold || o.Task == folder.Release || o.Task == folder.Suspect {
+	if o.Task == model.Hold || o.Task == model.Release || o.Task == model.Suspect {
 		if s, err = c.choose(o.State); err != nil {
 			return out, err
 		}
@@ -46,25 +46,25 @@ func (r *Repository) Do(ctx context.Context, o folder.Order) (out folder.Outcome
 	}
 	isBusy := false
 	switch o.Task {
-	case folder.Watch:
+	case model.Watch:
 		isBusy, err = r.isLocked(ctx)
-	case folder.Hold:
+	case model.Hold:
 		err = r.hold(ctx, c, s, o.Holder)
-	case folder.Release:
+	case model.Release:
 		ending := slices.DeleteFunc(slices.Clone(s.Holds), func(h string) bool { return o.Holder != "" && h != o.Holder })
 		if len(ending) > 0 {
 			err = r.addNote(ctx, c, note{Data: s.key, Release: ending}, nil)
 		}
-	case folder.Suspect:
+	case model.Suspect:
 		if !s.isLost {
 			err = r.recordDamage(ctx, c, note{Data: s.key, Damage: "a check has failed"})
 		}
-	case folder.Tend:
+	case model.Tend:
 		_ = r.protectNotes(ctx, c) // A full store has to be pruned all the same, and each backup warns of the failure.
 		if err = r.setRule(ctx, c, o.Care.Keep); err == nil {
 			err = r.tend(ctx, c, o.Care.Frees)
 		}
-	case folder.Repair:
+	case model.Repair:
 		err = r.repair(ctx, c)
 	}
 	out.Listing = c.listing()
@@ -72,7 +72,7 @@ func (r *Repository) Do(ctx context.Context, o folder.Order) (out folder.Outcome
 	return out, err
 }
 
-func (r *Repository) setRule(ctx context.Context, c *catalog, k *folder.Keep) error {
+func (r *Repository) setRule(ctx context.Context, c *catalog, k *model.Keep) error {
 	if k == nil || *k == c.Keep {
 		return nil
 	}
@@ -137,7 +137,7 @@ func (r *Repository) tend(ctx context.Context, c *catalog, frees bool) (err erro
 		_, err = r.output(ctx, "prune", "--quiet", "--max-repack-size", "0")
 	}
 	if err != nil && !errors.Is(err, errLocked) { // restic also gives up at data that are missing.
-		if damage := r.check(ctx, c); errors.Is(damage, folder.ErrDamaged) {
+		if damage := r.check(ctx, c); errors.Is(damage, model.ErrDamaged) {
 			return damage
 		}
 	}

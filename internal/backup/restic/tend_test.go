@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 )
 
 func repositoryAt(t *testing.T, location string) *Repository {
@@ -31,7 +31,7 @@ func TestTendsOnceADay(t *testing.T) {
 	if err := errors.Join(r.tend(t.Context(), c, false), r.tend(t.Context(), c, false)); err != nil {
 		t.Fatal(err)
 	}
-	out, err := r.Do(t.Context(), folder.Order{Task: folder.Watch})
+	out, err := r.Do(t.Context(), model.Order{Task: model.Watch})
 	if err != nil || c.Part != Parts || out.ReadBack.IsZero() || len(out.States) != 2 || out.IsBusy {
 		t.Errorf("after %d parts: %+v, %v", c.Part, out, err)
 	}
@@ -57,8 +57,8 @@ func TestStoreThatFails(t *testing.T) {
 				store.Close()
 			}
 			defer store.Close()
-			_, err := repositoryAt(t, "rest:"+store.URL).Do(t.Context(), folder.Order{})
-			if t.Log(err); err == nil || errors.Is(err, folder.ErrNoCatalog) || !strings.Contains(err.Error(), c.said) {
+			_, err := repositoryAt(t, "rest:"+store.URL).Do(t.Context(), model.Order{})
+			if t.Log(err); err == nil || errors.Is(err, model.ErrNoCatalog) || !strings.Contains(err.Error(), c.said) {
 				t.Errorf("want %q", c.said)
 			}
 		})
@@ -119,7 +119,7 @@ func TestALockHasItsHolderNamed(t *testing.T) {
 		"repository is already locked exclusively" + rest: named,
 		"repository is already locked":                    "'restic unlock --remove-all' on any machine removes",
 	} {
-		if err := lockedBy(words); !errors.Is(err, folder.ErrBusy) || !strings.Contains(err.Error(), want) {
+		if err := lockedBy(words); !errors.Is(err, model.ErrBusy) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q becomes: %v", words, err)
 		}
 	}

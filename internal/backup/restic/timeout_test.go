@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 )
 
 // stallingStore serves the sample repository as a REST server does. It never answers the requests in the folder that stalled names.
@@ -71,7 +71,7 @@ func TestReaderTimesOutOnASilentStore(t *testing.T) {
 			} else {
 				_, err = r.NewReader(ctx, "sample")
 			}
-			if err == nil || !strings.Contains(err.Error(), "has not answered") || errors.Is(err, folder.ErrDamaged) {
+			if err == nil || !strings.Contains(err.Error(), "has not answered") || errors.Is(err, model.ErrDamaged) {
 				t.Fatalf("the reader has ended with: %v", err)
 			}
 			stalled.Store("no folder")

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/internal/backup/farcopy"
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/kept"
 )
 
@@ -83,7 +83,7 @@ func TestIdleRepositoryIsReadBack(t *testing.T) {
 	for _, times := range [][2]time.Time{{now, longAgo}, {longAgo, now}, {longAgo, longAgo}} {
 		c.Tended, c.newest().Time = times[0], times[1]
 		isDue := times[0] == times[1]
-		if err := r.readBackIfIdle(t.Context(), c); errors.Is(err, folder.ErrDamaged) != isDue || (findingsOf(r).Doubt != "") != isDue {
+		if err := r.readBackIfIdle(t.Context(), c); errors.Is(err, model.ErrDamaged) != isDue || (findingsOf(r).Doubt != "") != isDue {
 			t.Errorf("read back at %v, with a state of %v: %v, %+v", times[0], times[1], err, findingsOf(r))
 		}
 	}

@@ -15,7 +15,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/view"
 )
 
@@ -27,7 +27,7 @@ var ErrDoubted = errors.New("a scrub has found that the disks differ")
 type Writer struct {
 	repository *Repository
 	catalog    *catalog
-	request    folder.Request
+	request    model.Request
 
 	number int64    // That of the new state.
 	before *table   // That of the newest state, or nil.
@@ -48,7 +48,7 @@ func (r *Repository) OpenWriter(ctx context.Context, known string) (*Writer, err
 		c, err = r.create(ctx, c, known)
 	case err == nil && c.ID != "", err != nil && !errors.Is(err, errMissing):
 	case known != "" && (c == nil || len(c.snapshots)+len(c.unreadable) == 0):
-		return nil, folder.ErrVanished
+		return nil, model.ErrVanished
 	case known != "":
 		return nil, emptied{}
 	default:
@@ -57,13 +57,13 @@ func (r *Repository) OpenWriter(ctx context.Context, known string) (*Writer, err
 	return &Writer{repository: r, catalog: c}, err
 }
 
-// emptied is folder.ErrVanished for a repository that is there, and has lost all notes.
+// emptied is model.ErrVanished for a repository that is there, and has lost all notes.
 type emptied struct{}
 
 func (emptied) Error() string {
 	return "the repository has snapshots, but none of the earlier states. 'restic forget' may have removed them. Add --anew to go on without them"
 }
-func (emptied) Unwrap() error { return folder.ErrVanished }
+func (emptied) Unwrap() error { return model.ErrVanished }
 
 // create makes the repository if c is nil, and gives it its settings. If id is empty, it gets a new one.
 func (r *Repository) create(ctx context.Context, c *catalog, id string) (*catalog, error) {
@@ -71,14 +71,14 @@ func (r *Repository) create(ctx context.Context, c *catalog, id string) (*catalo
 		if _, err := r.output(ctx, "init"); err != nil {
 			return nil, err
 		}
-		c = &catalog{settings: settings{Keep: folder.DefaultKeep}}
+		c = &catalog{settings: settings{Keep: model.DefaultKeep}}
 	}
 	return c, r.addNote(ctx, c, note{Settings: &settings{ID: cmp.Or(id, rand.Text()), Keep: c.Keep, Tended: time.Now().UTC()}}, nil)
 }
 
 // Status describes the repository as it was found.
-func (w *Writer) Status() folder.Status {
-	s := folder.Status{ID: w.catalog.ID}
+func (w *Writer) Status() model.Status {
+	s := model.Status{ID: w.catalog.ID}
 	if newest := w.catalog.newest(); newest != nil {
 		if s.Newest = new(newest.State); newest.isLost {
 			s.Newest.Mark = ""
@@ -88,13 +88,13 @@ func (w *Writer) Status() folder.Status {
 }
 
 // Verify has nothing to do, because restic itself stores a piece again whose blobs its index has lost.
-func (w *Writer) Verify(context.Context, folder.Progress) error { return nil }
+func (w *Writer) Verify(context.Context, model.Progress) error { return nil }
 
 // Begin decides whether the repository takes a state.
-func (w *Writer) Begin(ctx context.Context, q folder.Request, _ folder.Progress) (err error) {
+func (w *Writer) Begin(ctx context.Context, q model.Request, _ model.Progress) (err error) {
 	c := w.catalog
 	if w.request = q; c.damage != "" && !q.Force {
-		return fmt.Errorf("%w: %s. A new state would share the damaged data. Run '%s'", folder.ErrDamaged, c.damage, RepairCommand)
+		return fmt.Errorf("%w: %s. A new state would share the damaged data. Run '%s'", model.ErrDamaged, c.damage, RepairCommand)
 	}
 	// The catalog is from before the view. So a state that others overtake does not pass for newer than theirs.
 	if w.number = 1; c.newest() != nil {
@@ -110,14 +110,14 @@ func (w *Writer) Begin(ctx context.Context, q folder.Request, _ folder.Progress)
 	if newest := c.newest(); newest != nil && !q.Force && !newest.isLost {
 		w.before, err = w.repository.readTable(ctx, newest)
 		w.table, w.data = w.before, newest.data
-		if errors.Is(err, folder.ErrDamaged) {
+		if errors.Is(err, model.ErrDamaged) {
 			err = errors.Join(fmt.Errorf("%w. Run '%s'", err, RepairCommand), w.repository.recordDamage(ctx, c, note{Data: newest.key, Damage: "its table cannot be read"}))
 		}
 	}
 	return err
 }
 
-func (w *Writer) admit(q folder.Request) error {
+func (w *Writer) admit(q model.Request) error {
 	if q.Snapshot != "" {
 		if err := w.catalog.listing().CheckNewSnapshot(q.Snapshot); err != nil {
 			return err
@@ -134,7 +134,7 @@ type pass struct {
 	from     view.Source
 	before   *table
 	version  int64
-	progress folder.Progress
+	progress model.Progress
 	fail     context.CancelCauseFunc
 
 	mu          sync.Mutex
@@ -144,7 +144,7 @@ type pass struct {
 }
 
 // Store has restic read the pieces that the view lists as changed. It returns how many bytes it has read from the view.
-func (w *Writer) Store(ctx context.Context, from view.Source, progress folder.Progress) (read int64, _ error) {
+func (w *Writer) Store(ctx context.Context, from view.Source, progress model.Progress) (read int64, _ error) {
 	read, err := w.store(ctx, from, progress)
 	// A restic that fails after a long pause may have stored an index first.
 	if err != nil && ctx.Err() == nil && w.since.isLongAgo() {
@@ -156,7 +156,7 @@ func (w *Writer) Store(ctx context.Context, from view.Source, progress folder.Pr
 	return read, err
 }
 
-func (w *Writer) store(ctx context.Context, from view.Source, progress folder.Progress) (read int64, _ error) {
+func (w *Writer) store(ctx context.Context, from view.Source, progress model.Progress) (read int64, _ error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	// No version comes back, whatever the clock says, because its fraction of a second is random.
@@ -331,18 +331,18 @@ func (p *pass) checkUndoubted(volume *pieces, index int64, digest [sha256.Size]b
 }
 
 // Commit makes the data of the last pass a state.
-func (w *Writer) Commit(ctx context.Context) (folder.State, error) {
+func (w *Writer) Commit(ctx context.Context) (model.State, error) {
 	if err := w.checkUnpruned(ctx); err != nil {
-		return folder.State{}, err
+		return model.State{}, err
 	}
 	q := w.request
 	q.AnyDate = true // A sender that began later may have been quicker.
 	if err := w.admit(q); err != nil {
-		return folder.State{}, err
+		return model.State{}, err
 	}
-	s := folder.State{Number: w.number, Source: q.Source, Attached: len(q.Attachments), Whole: time.Now().UTC()}
+	s := model.State{Number: w.number, Source: q.Source, Attached: len(q.Attachments), Whole: time.Now().UTC()}
 	if q.Snapshot != "" {
-		s.Holds = []string{folder.SnapshotHolder(q.Snapshot)}
+		s.Holds = []string{model.SnapshotHolder(q.Snapshot)}
 	}
 	for _, p := range w.table.Volumes {
 		before := w.before.volume(p.Number)
@@ -377,7 +377,7 @@ func (w *Writer) Commit(ctx context.Context) (folder.State, error) {
 
 // Prune tends the repository. That may fail, as in a store that only appends, and the backup is good all the same. A state that
 // somebody waits for removes nothing. It does the daily read-back, because the repository may never get any other kind of state.
-func (w *Writer) Prune(ctx context.Context, _ folder.Progress) (p folder.Pruned, _ error) {
+func (w *Writer) Prune(ctx context.Context, _ model.Progress) (p model.Pruned, _ error) {
 	r, c := w.repository, w.catalog
 	err := r.protectNotes(ctx, c)
 	switch {
@@ -390,7 +390,7 @@ func (w *Writer) Prune(ctx context.Context, _ folder.Progress) (p folder.Pruned,
 	switch {
 	case ctx.Err() != nil:
 		return p, context.Cause(ctx)
-	case errors.Is(err, folder.ErrDamaged) && c.damage != "":
+	case errors.Is(err, model.ErrDamaged) && c.damage != "":
 		return p, err
 	case err != nil && !slices.Contains(warnings, err.Error()):
 		warnings = append(warnings, fmt.Sprintf("Earlier states were not removed or not read back: %v", err))

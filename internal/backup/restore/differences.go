@@ -9,7 +9,7 @@ import (
 
 	"github.com/urbd/urbd/internal/backup"
 	"github.com/urbd/urbd/internal/backup/block"
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/replication/engine/grains"
 )
 
@@ -24,7 +24,7 @@ type readableTarget interface {
 // differences are the blocks of one volume that have to be written.
 type differences struct {
 	from   backup.Reader
-	volume folder.Volume
+	volume model.Volume
 
 	// The blocks are listed one by one, until that takes too much memory. The set has grains, which are larger in a large volume.
 	listed []block.Run
@@ -73,7 +73,7 @@ func (d *differences) ranges(yield func(first, end int64) bool) {
 }
 
 // findDifferences also checks the blocks of the state that it finds. base is as for backup.Reader.Differences.
-func findDifferences(ctx context.Context, from backup.Reader, v folder.Volume, to readableTarget, base string, progress func(step string) folder.Progress) (*differences, error) {
+func findDifferences(ctx context.Context, from backup.Reader, v model.Volume, to readableTarget, base string, progress func(step string) model.Progress) (*differences, error) {
 	d := &differences{from: from, volume: v}
 	if disk, isDisk := to.(*disk); isDisk && !disk.keepHead() { // Its head is erased for as long as the restore takes.
 		d.add(block.Run{Count: headSize / block.Size})
@@ -84,7 +84,7 @@ func findDifferences(ctx context.Context, from backup.Reader, v folder.Volume, t
 	return d, d.check(ctx, progress("checking"))
 }
 
-func (d *differences) check(ctx context.Context, progress folder.Progress) error {
+func (d *differences) check(ctx context.Context, progress model.Progress) error {
 	for runs := range d.requests() {
 		if err := d.from.ReadRuns(ctx, d.volume.Number, runs, nil); err != nil {
 			return err
@@ -103,7 +103,7 @@ func (d *differences) requests() iter.Seq[[]block.Run] {
 		for next, end := range d.ranges {
 			for next < end {
 				run := block.Run{First: next, Count: min(end-next, room)}
-				if runs, room, next = append(runs, run), room-run.Count, run.End(); room > 0 && len(runs) < folder.MaxRuns {
+				if runs, room, next = append(runs, run), room-run.Count, run.End(); room > 0 && len(runs) < model.MaxRuns {
 					continue
 				}
 				if !yield(runs) {
@@ -119,7 +119,7 @@ func (d *differences) requests() iter.Seq[[]block.Run] {
 }
 
 // write returns how many bytes it has written or zeroed.
-func (d *differences) write(ctx context.Context, to Target, progress folder.Progress) (written int64, _ error) {
+func (d *differences) write(ctx context.Context, to Target, progress model.Progress) (written int64, _ error) {
 	w := &writer{ctx: ctx, volume: d.volume, to: to, progress: progress}
 	for runs := range d.requests() {
 		err := w.write(runs, func(take func(*block.Batch) error) error { return d.from.ReadRuns(ctx, d.volume.Number, runs, take) })

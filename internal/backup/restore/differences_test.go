@@ -11,7 +11,7 @@ import (
 
 	"github.com/urbd/urbd/internal/backup"
 	"github.com/urbd/urbd/internal/backup/block"
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/view"
 )
 
@@ -26,7 +26,7 @@ func (s memoryState) block(number int64) []byte {
 	return s.data[number*block.Size : min((number+1)*block.Size, int64(len(s.data)))]
 }
 
-func (s memoryState) Differences(_ context.Context, _ int, present io.ReaderAt, _ string, found func(block.Run), _ folder.Progress) error {
+func (s memoryState) Differences(_ context.Context, _ int, present io.ReaderAt, _ string, found func(block.Run), _ model.Progress) error {
 	has := view.Buffer(block.Size)
 	for number := range block.Count(int64(len(s.data))) {
 		if _, err := present.ReadAt(has, number*block.Size); err != nil {
@@ -77,8 +77,8 @@ func TestDiskGetsItsHeadAndTheDifferences(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer to.Close()
-		unseen := func(string) folder.Progress { return func(_, _ int64) {} }
-		d, err := findDifferences(t.Context(), memoryState{data: want[:size], shift: shift}, folder.Volume{Size: size}, to.(readableTarget), "", unseen)
+		unseen := func(string) model.Progress { return func(_, _ int64) {} }
+		d, err := findDifferences(t.Context(), memoryState{data: want[:size], shift: shift}, model.Volume{Size: size}, to.(readableTarget), "", unseen)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -94,7 +94,7 @@ func TestDiskGetsItsHeadAndTheDifferences(t *testing.T) {
 
 // A grain of this volume has 256 KiB, and only a flood of differences is rounded to grains.
 func TestDifferencesOfALargeVolumeAreSingleBlocks(t *testing.T) {
-	d := &differences{volume: folder.Volume{Size: 10 << 40}}
+	d := &differences{volume: model.Volume{Size: 10 << 40}}
 	for _, r := range []block.Run{{First: 900, Count: 1}, {First: 5, Count: 3, IsZero: true}, {First: 6, Count: 1}, {First: 8, Count: 1}} {
 		d.add(r)
 	}

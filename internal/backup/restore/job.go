@@ -14,7 +14,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/internal/backup"
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/cli/terminal"
 )
 
@@ -25,7 +25,7 @@ type Destination interface {
 	// Remember replaces it, and returns when that is stable.
 	Remember(context.Context, control.Restore) error
 	// Open returns a target for each volume, and changes nothing.
-	Open(context.Context, []folder.Volume) ([]Target, error)
+	Open(context.Context, []model.Volume) ([]Target, error)
 	// IsInPlace reports whether the first write destroys what the destination had.
 	IsInPlace() bool
 }
@@ -51,8 +51,8 @@ type Job struct {
 	Stderr   io.Writer
 
 	// Choose sets these.
-	State   folder.State
-	Volumes []folder.Volume
+	State   model.State
+	Volumes []model.Volume
 
 	// Write has written or zeroed so many bytes. Holes has those that it has zeroed without a comparison, and Written the others.
 	Written, Holes int64
@@ -86,7 +86,7 @@ func (j *Job) Choose(ctx context.Context) (err error) {
 		if j.State.Volume(*j.Volume) == nil {
 			return fmt.Errorf("the state %s has no volume %d: 'urbdadm backup --list' shows the volumes", j.State.Name(), *j.Volume)
 		}
-		j.Volumes = []folder.Volume{*j.State.Volume(*j.Volume)}
+		j.Volumes = []model.Volume{*j.State.Volume(*j.Volume)}
 	}
 	if left := j.leftOf(last); len(left) > 0 && last.State != j.State.Name() {
 		return fmt.Errorf("volume %d of %s has only a part of the state %s, and this command would not write it. Finish that restore first, or run 'urbdadm restore --give-up %[2]s'",
@@ -104,7 +104,7 @@ func (j *Job) leftOf(last control.Restore) []int {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(last.Volumes), func(number int) bool {
-		return slices.ContainsFunc(j.Volumes, func(v folder.Volume) bool { return v.Number == number })
+		return slices.ContainsFunc(j.Volumes, func(v model.Volume) bool { return v.Number == number })
 	})
 }
 
@@ -214,11 +214,11 @@ func (j *Job) Write(ctx context.Context) error {
 	return nil
 }
 
-func (j *Job) progressOf(step string) folder.Progress {
+func (j *Job) progressOf(step string) model.Progress {
 	return func(done, total int64) { j.Progress(step, done, total) }
 }
 
-func (j *Job) writeVolume(ctx context.Context, i int, progress folder.Progress) error {
+func (j *Job) writeVolume(ctx context.Context, i int, progress model.Progress) error {
 	if j.differences == nil {
 		j.Written += j.Volumes[i].Size
 		return Volume(ctx, j.from, j.Volumes[i], j.targets[i], progress)
@@ -383,7 +383,7 @@ func (j *Job) release(ctx context.Context, ended, replaced control.Restore) {
 	if err != nil && ended.Holder != "" {
 		j.warnOfHold(ended, err)
 	}
-	if replaced.IsUnfinished() && !slices.ContainsFunc(listing.States, func(s folder.State) bool { return s.Name() == replaced.State }) {
+	if replaced.IsUnfinished() && !slices.ContainsFunc(listing.States, func(s model.State) bool { return s.Name() == replaced.State }) {
 		j.releaseElsewhere(ctx, replaced)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/urbd/urbd/internal/backup"
 	"github.com/urbd/urbd/internal/backup/block"
 	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 )
 
 // addState stores a state of a size in a folder. It differs from the one before in the block that has a number.
@@ -23,7 +24,7 @@ func addState(t *testing.T, path string, size, number int64, data []byte) {
 	defer dir.Close()
 	unseen, b := func(_, _ int64) {}, &block.Batch{Runs: []block.Run{{First: number, Count: 1}}, Data: data}
 	b.Hash()
-	q := folder.Request{Resource: "r0", Time: time.Now(), Force: true, Volumes: []folder.Volume{{Size: size}}}
+	q := model.Request{Resource: "r0", Time: time.Now(), Force: true, Volumes: []model.Volume{{Size: size}}}
 	begun := errors.Join(w.Verify(t.Context(), unseen), w.Begin(t.Context(), q, unseen))
 	_, opened := w.BeginVolume()
 	put := w.Put(b)
@@ -39,7 +40,7 @@ func TestUndoHasToBeReadable(t *testing.T) {
 	addState(t, place.Path, 1<<20, 1, bytes.Repeat([]byte{1}, block.Size))
 	addState(t, place.Path, 1<<20, 2, precious)
 	addState(t, place.Path, 2<<20, 300, bytes.Repeat([]byte{3}, block.Size))
-	j := &Job{Place: place, Word: "1", Undo: "3", Volumes: []folder.Volume{{Size: 1 << 20}}, Progress: func(string, int64, int64) {}, Stderr: io.Discard}
+	j := &Job{Place: place, Word: "1", Undo: "3", Volumes: []model.Volume{{Size: 1 << 20}}, Progress: func(string, int64, int64) {}, Stderr: io.Discard}
 	if err := j.checkUndo(t.Context()); err != nil {
 		t.Fatal(err)
 	}

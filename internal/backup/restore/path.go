@@ -16,7 +16,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/internal/atomicfile"
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/backup/unfinished"
 	"github.com/urbd/urbd/internal/cli/terminal"
 	"github.com/urbd/urbd/internal/filelock"
@@ -86,7 +86,7 @@ func (p *Path) CheckIdle() error {
 
 // Open implements Destination, for one volume. It refuses a path that has DRBD's meta data, because the other nodes would
 // not hear of what is written there.
-func (p *Path) Open(_ context.Context, volumes []folder.Volume) ([]Target, error) {
+func (p *Path) Open(_ context.Context, volumes []model.Volume) ([]Target, error) {
 	if p.IsInPlace() && p.info.Mode().Type() != fs.ModeDevice {
 		return nil, fmt.Errorf("%s is neither a plain file nor a disk. Name a file, a disk or a resource", p.name)
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/netlink"
 	"github.com/urbd/urbd/internal/backup"
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/cli/terminal"
 	"github.com/urbd/urbd/internal/jsonform"
 	"github.com/urbd/urbd/internal/pause"
@@ -81,7 +81,7 @@ func (r *Resource) checkRole() error {
 }
 
 // CheckFree refuses a resource that cannot take these volumes now, whatever their sizes are.
-func (r *Resource) CheckFree(volumes []folder.Volume) error {
+func (r *Resource) CheckFree(volumes []model.Volume) error {
 	if err := r.look(); err != nil {
 		return err
 	}
@@ -112,15 +112,15 @@ func isKeptAway(resource string) bool {
 
 // isKinOf reports whether the resource shares its past with a state. The disks of any other resource may differ from each other
 // where nothing has been written yet, so this node's copy says nothing of theirs.
-func (r *Resource) isKinOf(s *folder.State) bool {
-	return !slices.ContainsFunc(s.Volumes, func(v folder.Volume) bool {
+func (r *Resource) isKinOf(s *model.State) bool {
+	return !slices.ContainsFunc(s.Volumes, func(v model.Volume) bool {
 		d := r.now.Device(uint32(v.Number))
 		return d != nil && backup.LineageOf(r.now, d).To(v.Lineage) == view.Unrelated
 	})
 }
 
 // Lacks returns the sizes of those volumes that are smaller in the resource.
-func (r *Resource) Lacks(volumes []folder.Volume) map[int]uint64 {
+func (r *Resource) Lacks(volumes []model.Volume) map[int]uint64 {
 	needs := map[int]uint64{}
 	for _, v := range volumes {
 		if d := r.now.Device(uint32(v.Number)); d != nil && d.Stats.Size<<9 < uint64(v.Size) {
@@ -131,7 +131,7 @@ func (r *Resource) Lacks(volumes []folder.Volume) map[int]uint64 {
 }
 
 // Open implements Destination.
-func (r *Resource) Open(ctx context.Context, volumes []folder.Volume) (targets []Target, err error) {
+func (r *Resource) Open(ctx context.Context, volumes []model.Volume) (targets []Target, err error) {
 	if err := r.CheckFree(volumes); err != nil {
 		return nil, err
 	}

@@ -11,7 +11,7 @@ import (
 	"fmt"
 
 	"github.com/urbd/urbd/internal/backup/block"
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 )
 
 // A Target takes one volume. Nothing of it is changed before the first write.
@@ -30,7 +30,7 @@ type Source interface {
 }
 
 // Volume writes all of a volume, also its holes.
-func Volume(ctx context.Context, from Source, v folder.Volume, to Target, progress folder.Progress) error {
+func Volume(ctx context.Context, from Source, v model.Volume, to Target, progress model.Progress) error {
 	w := &writer{ctx: ctx, volume: v, to: to, progress: progress}
 	err := w.write([]block.Run{{Count: block.Count(v.Size)}}, func(take func(*block.Batch) error) error { return from.Read(ctx, v.Number, take) })
 	if err != nil {
@@ -45,9 +45,9 @@ const mostZeroes = 256 << 20
 // A writer gives a target some runs of a state's volume.
 type writer struct {
 	ctx      context.Context
-	volume   folder.Volume
+	volume   model.Volume
 	to       Target
-	progress folder.Progress
+	progress model.Progress
 
 	left    []block.Run // These blocks are still to be written.
 	written int64

@@ -9,7 +9,7 @@ import (
 
 	"github.com/urbd/urbd/internal/backup"
 	"github.com/urbd/urbd/internal/backup/block"
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/view"
 )
 
@@ -49,7 +49,7 @@ func (s *stateView) Err() error {
 
 type storedVolume struct {
 	of     *stateView
-	stored folder.Volume
+	stored model.Volume
 }
 
 func (v storedVolume) Number() int           { return v.stored.Number }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/urbd/urbd/control/config"
 	"github.com/urbd/urbd/internal/backup/farcopy"
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/proc/shell"
 	"github.com/urbd/urbd/internal/service/servicefile"
 	"github.com/urbd/urbd/internal/stored"
@@ -41,7 +41,7 @@ type Setup struct {
 func Gather(conf *config.Resources, resource string) (map[string][]byte, error) {
 	files := map[string][]byte{}
 	var problems []error
-	room := folder.MaxAttachments - 1024 // The folder also counts the names.
+	room := model.MaxAttachments - 1024 // The folder also counts the names.
 	add := func(name string, text []byte, err error) {
 		if err == nil && len(text) > room {
 			err = fmt.Errorf("%s would have %d bytes, and a state has room for %d", name, len(text), room)

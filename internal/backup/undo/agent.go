@@ -15,7 +15,7 @@ import (
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/backup"
 	"github.com/urbd/urbd/internal/backup/farcopy"
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/backup/restore"
 	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/internal/remote"
@@ -59,10 +59,10 @@ type request struct {
 type reply struct {
 	Busy *progress // The step has not ended, and has come so far.
 
-	Standing standing       // after stepLook
-	Listing  folder.Listing // after stepList
-	Stored   backup.Result  // after stepStore
-	Written  int64          // after stepWrite, in bytes
+	Standing standing      // after stepLook
+	Listing  model.Listing // after stepList
+	Stored   backup.Result // after stepStore
+	Written  int64         // after stepWrite, in bytes
 }
 
 type progress struct {
@@ -170,7 +170,7 @@ func (a *agent) do(ctx context.Context, q *request, r *reply) (err error) {
 	case q.Do == stepList:
 		r.Listing, err = place.Look(ctx, os.Stderr)
 	case q.Do == stepDelete:
-		err = place.Release(ctx, q.Name, folder.SnapshotHolder(q.Name), os.Stderr)
+		err = place.Release(ctx, q.Name, model.SnapshotHolder(q.Name), os.Stderr)
 	case q.Do == stepStore:
 		r.Stored, err = a.store(ctx, q, place)
 	case q.Do == stepChoose:
@@ -237,7 +237,7 @@ func (a *agent) store(ctx context.Context, q *request, place backup.Place) (back
 	}
 	for began := time.Now(); ; time.Sleep(answerPeriod) {
 		r, err := backup.Run(ctx, o)
-		if errors.Is(err, backup.ErrForeign) || errors.Is(err, folder.ErrOlder) {
+		if errors.Is(err, backup.ErrForeign) || errors.Is(err, model.ErrOlder) {
 			return r, fmt.Errorf("%w. Only a backup takes --force. If these data are to follow the states there, run 'urbdadm backup %s %s --force' on %s, and repeat the command",
 				err, q.Resource, remote.Quote(place.String()), o.Node)
 		}

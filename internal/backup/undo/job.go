@@ -11,7 +11,7 @@ import (
 
 	"github.com/urbd/urbd/internal/backup"
 	"github.com/urbd/urbd/internal/backup/farcopy"
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/cli/terminal"
 	"github.com/urbd/urbd/internal/remote"
 )
@@ -37,7 +37,7 @@ type Job struct {
 
 	home       *farcopy.Home
 	isRepeated bool
-	listing    folder.Listing
+	listing    model.Listing
 }
 
 // node is a host with what it has said at the last look.
@@ -135,7 +135,7 @@ func (j *Job) find(fits func(*node) bool) *node {
 	return nil
 }
 
-func (j *Job) newest() *folder.State {
+func (j *Job) newest() *model.State {
 	if len(j.listing.States) == 0 {
 		return nil
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/backup"
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/backup/restore"
 	"github.com/urbd/urbd/internal/filelock"
 	"github.com/urbd/urbd/internal/folders"
@@ -25,7 +25,7 @@ import (
 // rollback is the plan of one.
 type rollback struct {
 	*Job
-	state  folder.State
+	state  model.State
 	writer *node  // It is the Primary, or becomes that for a while.
 	sender *node  // It is nil after an unfinished restore, whose data are not worth keeping.
 	undo   string // The snapshot that gets the present data. It is empty without a sender.
@@ -90,7 +90,7 @@ func (r *rollback) plan(word string) (err error) {
 	if err := r.begin(); err != nil {
 		return err
 	}
-	if r.state, err = folder.Choose(r.listing.States, word); err != nil {
+	if r.state, err = model.Choose(r.listing.States, word); err != nil {
 		return fmt.Errorf("%s has no snapshot or state %.128q in %s. 'urbdadm snapshot %[1]s --list' shows the names", r.Resource, word, r.home.Place)
 	}
 	primaries, err := r.primaries()
@@ -116,7 +116,7 @@ func (r *rollback) plan(word string) (err error) {
 	}
 	for number := 1; ; number++ {
 		r.undo = fmt.Sprint("before-rollback-", number)
-		if _, err := folder.Choose(r.listing.States, r.undo); err != nil {
+		if _, err := model.Choose(r.listing.States, r.undo); err != nil {
 			return r.listing.CheckNewSnapshot(r.undo)
 		}
 	}

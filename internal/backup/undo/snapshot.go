@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/urbd/urbd/internal/backup/farcopy"
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/internal/remote"
 )
@@ -114,10 +114,10 @@ func (j *Job) Spread(staying []string) error {
 }
 
 // List returns the states of the place that are snapshots.
-func (j *Job) List() ([]folder.State, error) {
+func (j *Job) List() ([]model.State, error) {
 	defer j.close()
 	err := j.begin()
-	return slices.DeleteFunc(j.listing.States, func(s folder.State) bool { return len(s.Snapshots()) == 0 }), err
+	return slices.DeleteFunc(j.listing.States, func(s model.State) bool { return len(s.Snapshots()) == 0 }), err
 }
 
 // Delete leaves the state of a snapshot to the rule.
@@ -126,7 +126,7 @@ func (j *Job) Delete(name string) error {
 	if err := j.begin(); err != nil {
 		return remote.Unchanged(err)
 	}
-	s, err := folder.Choose(j.listing.States, name)
+	s, err := model.Choose(j.listing.States, name)
 	if err != nil || !slices.Contains(s.Snapshots(), name) {
 		return fmt.Errorf("%s has no snapshot %.128q in %s. 'urbdadm snapshot %[1]s --list' shows the names", j.Resource, name, j.home.Place)
 	}

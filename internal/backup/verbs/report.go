@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/internal/backup"
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/cli/refusal"
 	"github.com/urbd/urbd/internal/cli/terminal"
 	"github.com/urbd/urbd/internal/jsonform"
@@ -46,21 +46,21 @@ func (c command) printBackup(o backup.Options, r backup.Result) {
 }
 
 // checkOwner refuses a state of another resource than the one that was named, if one was.
-func checkOwner(o backup.Options, s folder.State) error {
+func checkOwner(o backup.Options, s model.State) error {
 	if o.Resource != "" && !backup.IsNameOf(o.Resource, s.Resource) {
 		return fmt.Errorf("%s: %w: it has the resource %q. Check the name of the folder", o.Place, backup.ErrForeign, s.Resource)
 	}
 	return nil
 }
 
-func checkOwnerOfAll(o backup.Options, l folder.Listing) error {
+func checkOwnerOfAll(o backup.Options, l model.Listing) error {
 	if len(l.States) == 0 {
 		return nil
 	}
 	return checkOwner(o, l.States[len(l.States)-1])
 }
 
-func (c command) listOwn(ctx context.Context, o backup.Options) (folder.Listing, error) {
+func (c command) listOwn(ctx context.Context, o backup.Options) (model.Listing, error) {
 	l, err := o.Place.List(ctx, c.Err)
 	if err != nil {
 		return l, err
@@ -79,7 +79,7 @@ func (c command) listStates(ctx context.Context, o backup.Options) error {
 	return printStates(c.Out, o.Place, l)
 }
 
-func printStates(out io.Writer, place backup.Place, l folder.Listing) error {
+func printStates(out io.Writer, place backup.Place, l model.Listing) error {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "STATE\tRESOURCE\tFROM\tCHANGED\tVOLUMES\tNOTES")
 	for _, s := range l.States {
@@ -99,14 +99,14 @@ func printStates(out io.Writer, place backup.Place, l folder.Listing) error {
 	return table.Flush()
 }
 
-func notesOn(s folder.State) string {
+func notesOn(s model.State) string {
 	var notes []string
 	for _, holder := range s.Holds {
-		if name, isSnapshot := folder.SnapshotOf(holder); isSnapshot {
+		if name, isSnapshot := model.SnapshotOf(holder); isSnapshot {
 			notes = append(notes, "snapshot "+name)
-		} else if holder == folder.Pin {
+		} else if holder == model.Pin {
 			notes = append(notes, "pinned")
-		} else if holder == folder.GivenUp {
+		} else if holder == model.GivenUp {
 			notes = append(notes, "pinned, with writes of a removed node that later states lack")
 		} else {
 			notes = append(notes, "held by "+holder)
@@ -118,7 +118,7 @@ func notesOn(s folder.State) string {
 	return strings.Join(append(notes, conditionOf(s)), ", ")
 }
 
-func conditionOf(s folder.State) string {
+func conditionOf(s model.State) string {
 	switch {
 	case s.Damage != "":
 		return "damaged: " + s.Damage
@@ -129,7 +129,7 @@ func conditionOf(s folder.State) string {
 }
 
 // printStatesAsJSON has types of its own, so that the folder's format can change and this output stay.
-func printStatesAsJSON(out io.Writer, l folder.Listing) error {
+func printStatesAsJSON(out io.Writer, l model.Listing) error {
 	type volume struct {
 		Number int   `json:"number"`
 		Bytes  int64 `json:"bytes"`
@@ -156,7 +156,7 @@ func printStatesAsJSON(out io.Writer, l folder.Listing) error {
 			volumes = append(volumes, volume{v.Number, v.Size})
 		}
 		states = append(states, state{s.Name(), s.Number, s.Time, s.Resource, s.Node, s.Changed, volumes,
-			s.Whole, s.Damage, slices.Contains(s.Holds, folder.Pin), s.Holds, s.Renamed, s.Snapshots()})
+			s.Whole, s.Damage, slices.Contains(s.Holds, model.Pin), s.Holds, s.Renamed, s.Snapshots()})
 	}
 	return jsonform.Write(out, states, jsonform.Indented)
 }
@@ -182,7 +182,7 @@ func (c command) checkState(ctx context.Context, o backup.Options) error {
 }
 
 // readState returns the state also after an error, if it could be opened.
-func (c command) readState(ctx context.Context, o backup.Options, word string) (s folder.State, _ error) {
+func (c command) readState(ctx context.Context, o backup.Options, word string) (s model.State, _ error) {
 	r, err := o.Place.Open(ctx, word, c.Err)
 	if err != nil {
 		return s, err

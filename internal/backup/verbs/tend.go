@@ -8,15 +8,15 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/internal/backup"
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/cli/terminal"
 	"github.com/urbd/urbd/internal/verb"
 )
 
 // This file has the modes of backup that change a folder and make no state.
 
-// confirmRule names the states that a new rule would remove, and asks. next is as for folder.Listing.Removes.
-func (c command) confirmRule(l folder.Listing, rule backup.Keep, next time.Time) error {
+// confirmRule names the states that a new rule would remove, and asks. next is as for model.Listing.Removes.
+func (c command) confirmRule(l model.Listing, rule backup.Keep, next time.Time) error {
 	lost := l.Removes(rule, next)
 	if len(lost) == 0 {
 		return nil
@@ -36,7 +36,7 @@ func (c command) pinState(ctx context.Context, o backup.Options, mode string) er
 	if err != nil {
 		return err
 	}
-	s, err := folder.Choose(l.States, c.First(mode))
+	s, err := model.Choose(l.States, c.First(mode))
 	switch {
 	case err != nil:
 		return fmt.Errorf("%s: %w", o.Place, err)
@@ -44,16 +44,16 @@ func (c command) pinState(ctx context.Context, o backup.Options, mode string) er
 		fmt.Fprintf(c.Out, "The state %s would be %sned.\n", s.Name(), mode)
 		return nil
 	case mode == "pin":
-		if _, err = o.Place.Hold(ctx, s.Name(), folder.Pin, c.Err); err == nil {
+		if _, err = o.Place.Hold(ctx, s.Name(), model.Pin, c.Err); err == nil {
 			fmt.Fprintf(c.Out, "The state %s is pinned, and stays until 'urbdadm backup --unpin %d %s'.\n", s.Name(), s.Number, o.Place)
 		}
 		return err
 	}
 	// A restore loses its hold only when nothing else was meant. A snapshot is deleted by its own command.
-	ending := slices.DeleteFunc(slices.Clone(s.Holds), func(h string) bool { _, isSnapshot := folder.SnapshotOf(h); return isSnapshot })
+	ending := slices.DeleteFunc(slices.Clone(s.Holds), func(h string) bool { _, isSnapshot := model.SnapshotOf(h); return isSnapshot })
 	var staying []string
-	if slices.Contains(ending, folder.Pin) {
-		ending, staying = []string{folder.Pin}, slices.DeleteFunc(ending, func(h string) bool { return h == folder.Pin })
+	if slices.Contains(ending, model.Pin) {
+		ending, staying = []string{model.Pin}, slices.DeleteFunc(ending, func(h string) bool { return h == model.Pin })
 	}
 	for _, holder := range ending {
 		if err := o.Place.Release(ctx, s.Name(), holder, c.Err); err != nil {
@@ -97,7 +97,7 @@ func (c command) repairCatalog(ctx context.Context, o backup.Options) error {
 		fmt.Fprintf(c.Out, "%s would be repaired, if it is damaged.\n", o.Place)
 		return nil
 	}
-	out, err := o.Place.Do(ctx, folder.Order{Task: folder.Repair, Resource: o.Resource}, nil, c.Err)
+	out, err := o.Place.Do(ctx, model.Order{Task: model.Repair, Resource: o.Resource}, nil, c.Err)
 	if err != nil {
 		return err
 	}

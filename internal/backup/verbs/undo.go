@@ -11,7 +11,7 @@ import (
 
 	"github.com/urbd/urbd/internal/backup"
 	"github.com/urbd/urbd/internal/backup/farcopy"
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/backup/undo"
 	"github.com/urbd/urbd/internal/cli/getopt"
 	"github.com/urbd/urbd/internal/cli/terminal"
@@ -108,7 +108,7 @@ func (c command) snapshot() int {
 	case mode != "list" && len(c.Words) != 2:
 		err = fmt.Errorf("give a resource and a name, as in: %s %s", c.Program, c.Verb.Example)
 	case mode == "":
-		err = folder.CheckSnapshotName(c.Words[1])
+		err = model.CheckSnapshotName(c.Words[1])
 	}
 	if err != nil {
 		return c.UsageError(err)
@@ -131,7 +131,7 @@ func (c command) listSnapshots(j *undo.Job) error {
 		return err
 	}
 	if c.Has("json") {
-		return printStatesAsJSON(c.Out, folder.Listing{States: states})
+		return printStatesAsJSON(c.Out, model.Listing{States: states})
 	}
 	table := tabwriter.NewWriter(c.Out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "SNAPSHOT\tTAKEN\tSTATE\tNOTES")

@@ -17,7 +17,7 @@ import (
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/decide"
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/task"
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 )
 
 // This file does what the archives ask for. One job at a time works on each repository, because a pruning keeps all senders
@@ -341,7 +341,7 @@ func (c *Controller) releaseSnapshots(ctx context.Context, a *volume.Archive, na
 	}
 	t := task.Task{Kind: task.Tidy, Volume: a.Volume, Release: names}
 	if a.IsDisposable {
-		t.Keep = &folder.Keep{Last: 1}
+		t.Keep = &model.Keep{Last: 1}
 	}
 	if _, err := c.consult(ctx, t, a.Sender); err != nil {
 		return err

@@ -14,7 +14,7 @@ import (
 
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
 	"github.com/urbd/urbd/internal/backup/farcopy"
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/prose"
 )
 
@@ -33,7 +33,7 @@ func scheduleOf(parameters map[string]string) (*volume.Schedule, error) {
 	}
 	s := &volume.Schedule{Seconds: seconds, Since: time.Now().Unix()}
 	if rule == "" {
-		s.Keep = folder.KeepFor(s.Period())
+		s.Keep = model.KeepFor(s.Period())
 		return s, nil
 	}
 	k := &s.Keep

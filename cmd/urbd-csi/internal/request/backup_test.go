@@ -8,16 +8,16 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 )
 
 func TestSchedules(t *testing.T) {
-	for parameters, want := range map[[2]string]folder.Keep{
+	for parameters, want := range map[[2]string]model.Keep{
 		{"1d", ""}: {Last: 3, Daily: 7}, {"1h", ""}: {Last: 3, Hourly: 24, Daily: 7}, {"1h", "last=2, monthly=12"}: {Last: 2, Monthly: 12},
 		{"", "last=2"}: {}, {"1w", ""}: {}, {"0s", ""}: {}, {"1h", "last"}: {}, {"1h", "yearly=1"}: {}, {"1h", "last=1,last=2"}: {}, {"1h", "last=-1"}: {}, {"1h", "daily=401"}: {},
 	} {
 		s, err := scheduleOf(map[string]string{everyKey: parameters[0], keepKey: parameters[1]})
-		if isRefused := want == (folder.Keep{}); isRefused != (status.Code(err) == codes.InvalidArgument) || !isRefused && s.Keep != want {
+		if isRefused := want == (model.Keep{}); isRefused != (status.Code(err) == codes.InvalidArgument) || !isRefused && s.Keep != want {
 			t.Errorf("%q: %+v, %v; want %+v", parameters, s, err, want)
 		}
 	}

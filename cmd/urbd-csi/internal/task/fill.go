@@ -10,7 +10,7 @@ import (
 
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
 	"github.com/urbd/urbd/internal/backup/block"
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/backup/restore"
 	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/internal/view"
@@ -39,7 +39,7 @@ func (r *run) restore(ctx context.Context, h volume.Handle) error {
 		return err
 	}
 	defer from.Close()
-	if err = r.write(ctx, from, from.State().Volumes[0].Size); !errors.Is(err, folder.ErrDamaged) {
+	if err = r.write(ctx, from, from.State().Volumes[0].Size); !errors.Is(err, model.ErrDamaged) {
 		return err
 	}
 	if from.State().Damage == "" {
@@ -56,10 +56,10 @@ func (r *run) write(ctx context.Context, from restore.Source, size int64) error 
 	if err != nil {
 		return err
 	}
-	whole := folder.Volume{Size: size}
-	targets, err := resource.Open(ctx, []folder.Volume{whole})
+	whole := model.Volume{Size: size}
+	targets, err := resource.Open(ctx, []model.Volume{whole})
 	for began := time.Now(); err != nil && time.Since(began) < openPatience && pause.For(ctx, openPatience/50) == nil; {
-		targets, err = resource.Open(ctx, []folder.Volume{whole})
+		targets, err = resource.Open(ctx, []model.Volume{whole})
 	}
 	if err != nil {
 		return err

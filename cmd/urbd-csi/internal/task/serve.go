@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/internal/backup"
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/backup/restic"
 	"github.com/urbd/urbd/internal/jsonform"
 	"github.com/urbd/urbd/internal/pattern"
@@ -99,7 +99,7 @@ func (r *run) explain(err error) string {
 	if errors.Is(err, restic.ErrPassword) {
 		return "the password does not open the repositories in " + r.Location.Address + ". Check RESTIC_PASSWORD in the Secret that the chart's csi.backup.secret names"
 	}
-	if errors.Is(err, folder.ErrBusy) { // No node has a shell for the advice of package restic.
+	if errors.Is(err, model.ErrBusy) { // No node has a shell for the advice of package restic.
 		return "another restic is at work on the repository, or one that was killed has left its lock. That lock ends by itself after 30 minutes"
 	}
 	secrets := []string{r.Location.Password}

@@ -12,7 +12,7 @@ import (
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
 	"github.com/urbd/urbd/internal/backup"
 	"github.com/urbd/urbd/internal/backup/farcopy"
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/backup/restic"
 	"github.com/urbd/urbd/internal/stored"
 	"github.com/urbd/urbd/internal/view"
@@ -60,7 +60,7 @@ func (r *run) store(ctx context.Context) error {
 		}
 	}
 	result, err := backup.Run(ctx, o)
-	if !isCut && (errors.Is(err, backup.ErrForeign) || errors.Is(err, folder.ErrOlder)) {
+	if !isCut && (errors.Is(err, backup.ErrForeign) || errors.Is(err, model.ErrOlder)) {
 		// The repository has the volume's id, and the view has quorum. So the volume has been rescued, or has had more generations
 		// than a disk remembers. A state with writes that the volume has lost is pinned.
 		o.Force = true
@@ -77,7 +77,7 @@ func (r *run) store(ctx context.Context) error {
 	return err
 }
 
-func stateOf(s folder.State) State {
+func stateOf(s model.State) State {
 	return State{Name: s.Name(), Snapshots: s.Snapshots(), Time: s.Time, Bytes: s.Volumes[0].Size, IsDamaged: s.Damage != ""}
 }
 
@@ -87,7 +87,7 @@ func (r *run) find(ctx context.Context, id, name string) (*State, error) {
 	from, failure := place.Open(ctx, name, io.Discard)
 	if failure != nil {
 		l, err := place.Look(ctx, io.Discard)
-		if _, missing := folder.Choose(l.States, name); err == nil && missing != nil {
+		if _, missing := model.Choose(l.States, name); err == nil && missing != nil {
 			return nil, nil
 		}
 		return nil, failure
@@ -115,7 +115,7 @@ func (r *run) list(ctx context.Context) error {
 	return err
 }
 
-func (r *run) tellStates(l folder.Listing) {
+func (r *run) tellStates(l model.Listing) {
 	r.tell(func(o *Outcome) {
 		for _, s := range l.States {
 			o.States = append(o.States, stateOf(s))
@@ -127,22 +127,22 @@ func (r *run) tellStates(l folder.Listing) {
 func RepairCommand(id string) string { return "urbd-csi repair " + id }
 
 func (r *run) mend(ctx context.Context) error {
-	out, err := r.place(r.Volume).Do(ctx, folder.Order{Task: folder.Repair}, nil, io.Discard)
+	out, err := r.place(r.Volume).Do(ctx, model.Order{Task: model.Repair}, nil, io.Discard)
 	r.tellStates(out.Listing)
 	return err
 }
 
 func (r *run) hold(ctx context.Context) error {
 	keeper := volume.Handle{Volume: r.Volume, Name: r.Name}.Keeper()
-	_, err := r.place(r.Volume).Hold(ctx, r.Name, folder.SnapshotHolder(keeper), io.Discard)
+	_, err := r.place(r.Volume).Hold(ctx, r.Name, model.SnapshotHolder(keeper), io.Discard)
 	return err
 }
 
 func (r *run) tidy(ctx context.Context) error {
 	place := r.place(r.Volume)
 	l, err := place.List(ctx, io.Discard)
-	if errors.Is(err, folder.ErrNoCatalog) { // That ends the deletion only if the rest of the location is there.
-		if _, err = r.repository(registerName).Entries(ctx); errors.Is(err, folder.ErrNoCatalog) {
+	if errors.Is(err, model.ErrNoCatalog) { // That ends the deletion only if the rest of the location is there.
+		if _, err = r.repository(registerName).Entries(ctx); errors.Is(err, model.ErrNoCatalog) {
 			return fmt.Errorf("%s has no backups at all. Check the store, and the chart's csi.backup.location", r.Location.Address)
 		}
 		return err
@@ -150,7 +150,7 @@ func (r *run) tidy(ctx context.Context) error {
 	for _, s := range l.States {
 		for _, name := range s.Snapshots() {
 			if err == nil && slices.Contains(r.Release, name) {
-				err = place.Release(ctx, name, folder.SnapshotHolder(name), io.Discard)
+				err = place.Release(ctx, name, model.SnapshotHolder(name), io.Discard)
 			}
 		}
 	}
@@ -161,7 +161,7 @@ func (r *run) tidy(ctx context.Context) error {
 }
 
 func (r *run) empty(ctx context.Context) error {
-	isEmpty, err := r.repository(r.Volume).Empty(ctx, func(s folder.State) bool {
+	isEmpty, err := r.repository(r.Volume).Empty(ctx, func(s model.State) bool {
 		return slices.ContainsFunc(s.Snapshots(), func(name string) bool { return !slices.Contains(r.Release, name) })
 	})
 	r.tell(func(o *Outcome) { o.IsEmpty = isEmpty })
@@ -170,7 +170,7 @@ func (r *run) empty(ctx context.Context) error {
 
 func (r *run) entries(ctx context.Context) error {
 	names, err := r.repository(registerName).Entries(ctx)
-	if errors.Is(err, folder.ErrNoCatalog) {
+	if errors.Is(err, model.ErrNoCatalog) {
 		return nil
 	}
 	r.tell(func(o *Outcome) {

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 )
 
 // Command is the verb of urbd-csi that calls Serve.
@@ -58,7 +58,7 @@ type Task struct {
 	Volume      string         `json:"volume,omitempty"`
 	Name        string         `json:"name,omitempty"`
 	Description *Description   `json:"description,omitempty"`
-	Keep        *folder.Keep   `json:"keep,omitempty"` // If it is not nil, it is the repository's rule from now on.
+	Keep        *model.Keep    `json:"keep,omitempty"` // If it is not nil, it is the repository's rule from now on.
 	Release     []string       `json:"release,omitempty"`
 	Target      *volume.Volume `json:"target,omitempty"`
 	IsBlank     bool           `json:"blank,omitempty"` // Nothing has been written to Target yet, so it has zeroes.

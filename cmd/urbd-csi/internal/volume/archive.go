@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/internal/backup/farcopy"
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/pattern"
 )
 
@@ -57,9 +57,9 @@ func SnapshotNameFor(name string) string {
 
 // A Schedule is the repeated backup of a volume.
 type Schedule struct {
-	Seconds int64       `json:"seconds"` // The period.
-	Keep    folder.Keep `json:"keep"`
-	Since   int64       `json:"since"` // When the volume was asked for, in seconds since 1970.
+	Seconds int64      `json:"seconds"` // The period.
+	Keep    model.Keep `json:"keep"`
+	Since   int64      `json:"since"` // When the volume was asked for, in seconds since 1970.
 }
 
 // Period is the time from the instant of one state to the beginning of the next backup.

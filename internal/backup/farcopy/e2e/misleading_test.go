@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/scripts/lab"
 	"github.com/urbd/urbd/scripts/lab/servicelab"
 )
@@ -113,7 +113,7 @@ func (w *storm) inRestore(happen func(*servicelab.Machine)) func() func() {
 		happen(m)
 		m.TrySh("systemctl kill -s KILL restore")
 		return func() {
-			var states []folder.State
+			var states []model.State
 			w.check(json.Unmarshal([]byte(w.far.Sh("urbdadm backup --list --json /srv/backup")), &states))
 			if newest := states[len(states)-1]; newest.Time.After(began) {
 				w.t.Fatalf("the state %s is of half a volume", newest.Name())

@@ -1,4 +1,4 @@
-package folder
+package model
 
 import (
 	"fmt"
@@ -10,8 +10,8 @@ import (
 const (
 	// MaxKept bounds the states that a Keep may ask for, and so the length of a chain of layers.
 	MaxKept = 400
-	// maxStates leaves room for states that stay because they are held or in use.
-	maxStates = MaxKept + 50
+	// MaxStates leaves room for states that stay because they are held or in use.
+	MaxStates = MaxKept + 50
 )
 
 // Keep says which states stay. Last counts the newest states. Each other field counts the last minutes, hours, days, weeks or months that
@@ -64,21 +64,21 @@ func (k Keep) String() string {
 
 // Needed returns the numbers of the states that somebody needs. A damaged state never takes the place of a whole one.
 func (k Keep) Needed(states []State) map[int64]bool {
-	needed := k.kept(states)
-	maps.Copy(needed, k.kept(slices.DeleteFunc(slices.Clone(states), func(s State) bool { return s.Damage != "" })))
+	needed := k.Kept(states)
+	maps.Copy(needed, k.Kept(slices.DeleteFunc(slices.Clone(states), func(s State) bool { return s.Damage != "" })))
 	if whole := lastWhole(states); whole != nil {
 		needed[whole.Number] = true
 	}
 	for _, s := range states {
-		if s.isHeld() {
+		if s.IsHeld() {
 			needed[s.Number] = true
 		}
 	}
 	return needed
 }
 
-// kept returns the numbers of the states that the rule counts. states are sorted from the oldest to the newest.
-func (k Keep) kept(states []State) map[int64]bool {
+// Kept returns the numbers of the states that the rule counts. states are sorted from the oldest to the newest.
+func (k Keep) Kept(states []State) map[int64]bool {
 	byFormat := func(layout string) func(*State) string {
 		return func(s *State) string { return s.Time.UTC().Format(layout) }
 	}

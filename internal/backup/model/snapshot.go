@@ -1,4 +1,4 @@
-package folder
+package model
 
 import (
 	"fmt"
@@ -49,8 +49,8 @@ func (l Listing) CheckNewSnapshot(name string) error {
 		return fmt.Errorf("the state %s has the name %s already. Choose another name, or delete that snapshot first", s.Name(), name)
 	}
 	k := l.Keep
-	room := maxStates - spare - (k.Last + k.Minutely + k.Hourly + k.Daily + k.Weekly + k.Monthly)
-	if held := slices.DeleteFunc(slices.Clone(l.States), func(s State) bool { return !s.isHeld() }); len(held) >= room {
+	room := MaxStates - spare - (k.Last + k.Minutely + k.Hourly + k.Daily + k.Weekly + k.Monthly)
+	if held := slices.DeleteFunc(slices.Clone(l.States), func(s State) bool { return !s.IsHeld() }); len(held) >= room {
 		return fmt.Errorf("%d states are snapshots or pinned, and the rule leaves room for no more. Delete one first", len(held))
 	}
 	return nil

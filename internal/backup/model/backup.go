@@ -1,4 +1,4 @@
-package folder
+package model
 
 import (
 	"fmt"
@@ -55,7 +55,11 @@ type State struct {
 	Renamed string   `json:"renamed,omitempty"` // A folder of another name that has the state's heads.
 }
 
-func (s *State) isHeld() bool { return len(s.Holds) > 0 || s.Renamed != "" }
+// Pin is the holder of the states that the user has pinned.
+const Pin = "pin"
+
+// IsHeld reports whether something other than the retention policy keeps the backup.
+func (s *State) IsHeld() bool { return len(s.Holds) > 0 || s.Renamed != "" }
 
 func lastWhole(states []State) *State {
 	for i, s := range slices.Backward(states) {

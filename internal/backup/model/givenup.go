@@ -1,4 +1,4 @@
-package folder
+package model
 
 import (
 	"fmt"
