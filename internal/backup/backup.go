@@ -89,21 +89,21 @@ const (
 
 // Result is what a backup has done. Newest and Name are also set after an error, if the folder was reached and is the resource's.
 type Result struct {
-	Newest time.Time // It is the instant of the folder's newest state, or zero.
-	Name   string    // It is the name of that state.
-	IsNew  bool      // This backup has made that state.
+	Newest time.Time `json:"Newest"` // It is the instant of the folder's newest state, or zero.
+	Name   string    `json:"Name"`   // It is the name of that state.
+	IsNew  bool      `json:"IsNew"`  // This backup has made that state.
 
-	HasReadAll bool  // The changes were not known for some volume.
-	Read       int64 // These bytes were read from the view.
-	Changed    int64 // In these bytes the state differs from what the folder had.
-	Sent       int64 // These bytes went to another machine.
-	Kept       int   // So many states does the folder have now.
+	HasReadAll bool  `json:"HasReadAll"` // The changes were not known for some volume.
+	Read       int64 `json:"Read"`       // These bytes were read from the view.
+	Changed    int64 `json:"Changed"`    // In these bytes the state differs from what the folder had.
+	Sent       int64 `json:"Sent"`       // These bytes went to another machine.
+	Kept       int   `json:"Kept"`       // So many states does the folder have now.
 
-	FolderID string
-	Pinned   string   // This state has writes that a forced one lacks, and is pinned for that reason.
-	Healed   bool     // The state before was damaged, and this one is whole.
-	Damaged  []string // These states of the folder are damaged.
-	Warning  string   // What has failed, although the backup is good.
+	FolderID string   `json:"FolderID"`
+	Pinned   string   `json:"Pinned"`  // This state has writes that a forced one lacks, and is pinned for that reason.
+	Healed   bool     `json:"Healed"`  // The state before was damaged, and this one is whole.
+	Damaged  []string `json:"Damaged"` // These states of the folder are damaged.
+	Warning  string   `json:"Warning"` // What has failed, although the backup is good.
 }
 
 // mostMends is how often a backup begins again because a bad sector that it has met was mended, or because of errOvertaken or

@@ -92,8 +92,9 @@ func (h *Hash) UnmarshalText(text []byte) error {
 
 // A Run is a number of blocks that follow each other.
 type Run struct {
-	First, Count int64
-	IsZero       bool // The blocks hold only zeroes, and a Batch has neither data nor hashes for them.
+	First  int64 `json:"First"`
+	Count  int64 `json:"Count"`
+	IsZero bool  `json:"IsZero"` // The blocks hold only zeroes, and a Batch has neither data nor hashes for them.
 }
 
 // End is the block behind the run.

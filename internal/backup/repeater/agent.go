@@ -37,24 +37,24 @@ const (
 )
 
 type request struct {
-	Step     step
-	Resource string
-	Schedule *farcopy.Schedule
-	Keys     *farcopy.Keys `json:",omitempty"` // They open the repository of Schedule.
+	Step     step              `json:"Step"`
+	Resource string            `json:"Resource"`
+	Schedule *farcopy.Schedule `json:"Schedule"`
+	Keys     *farcopy.Keys     `json:"Keys,omitempty"` // They open the repository of Schedule.
 
-	Anew bool // A folder that has vanished may be begun again.
+	Anew bool `json:"Anew"` // A folder that has vanished may be begun again.
 	// IsCarried says that other nodes keep Schedule already. The node then neither makes the folder nor owes a state.
-	IsCarried bool
+	IsCarried bool `json:"IsCarried"`
 }
 
 // reply has what a node has after a step.
 type reply struct {
-	Schedule   *farcopy.Schedule // It is nil if the node has none.
-	Keys       *farcopy.Keys     `json:",omitempty"` // Those of Schedule, after stepKeys.
-	Unreadable string            // Why Schedule cannot be used.
-	Report     *peerReport       // It is nil unless the unit runs.
-	Listing    *model.Listing    // That of stepCheck and stepMake. It is nil if the folder has not been made.
-	Origin     string            `json:",omitempty"` // After stepCheck, as from originOf.
+	Schedule   *farcopy.Schedule `json:"Schedule"`         // It is nil if the node has none.
+	Keys       *farcopy.Keys     `json:"Keys,omitempty"`   // Those of Schedule, after stepKeys.
+	Unreadable string            `json:"Unreadable"`       // Why Schedule cannot be used.
+	Report     *peerReport       `json:"Report"`           // It is nil unless the unit runs.
+	Listing    *model.Listing    `json:"Listing"`          // That of stepCheck and stepMake. It is nil if the folder has not been made.
+	Origin     string            `json:"Origin,omitempty"` // After stepCheck, as from originOf.
 }
 
 // Handler returns the agent's handler for the requests of this package.

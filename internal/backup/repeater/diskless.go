@@ -64,8 +64,8 @@ func (r *runner) lookThroughPeers(ctx context.Context, resource *control.Resourc
 
 // peerReport is what the unit of a node knows.
 type peerReport struct {
-	Status farcopy.Status
-	Date   time.Time // It is what the node's clock shows.
+	Status farcopy.Status `json:"Status"`
+	Date   time.Time      `json:"Date"` // It is what the node's clock shows.
 	node   string
 }
 

@@ -43,51 +43,53 @@ const (
 )
 
 type request struct {
-	Do       step
-	Resource string
-	Name     string
-	Taken    time.Time // With stepChoose, the instant of the state that is meant.
+	Do       step      `json:"Do"`
+	Resource string    `json:"Resource"`
+	Name     string    `json:"Name"`
+	Taken    time.Time `json:"Taken"` // With stepChoose, the instant of the state that is meant.
 
-	Home       *farcopy.Home
-	IsRepeated bool // A schedule names Home.
-	Anew       bool // A folder that has vanished may be begun again.
+	Home       *farcopy.Home `json:"Home"`
+	IsRepeated bool          `json:"IsRepeated"` // A schedule names Home.
+	Anew       bool          `json:"Anew"`       // A folder that has vanished may be begun again.
 
-	Scratch      string
-	ScratchLimit int64
+	Scratch      string `json:"Scratch"`
+	ScratchLimit int64  `json:"ScratchLimit"`
 }
 
 type reply struct {
-	Busy *progress // The step has not ended, and has come so far.
+	Busy *progress `json:"Busy"` // The step has not ended, and has come so far.
 
-	Standing standing      // after stepLook
-	Listing  model.Listing // after stepList
-	Stored   backup.Result // after stepStore
-	Written  int64         // after stepWrite, in bytes
+	Standing standing      `json:"Standing"` // after stepLook
+	Listing  model.Listing `json:"Listing"`  // after stepList
+	Stored   backup.Result `json:"Stored"`   // after stepStore
+	Written  int64         `json:"Written"`  // after stepWrite, in bytes
 }
 
 type progress struct {
-	What        string
-	Done, Total int64
+	What  string `json:"What"`
+	Done  int64  `json:"Done"`
+	Total int64  `json:"Total"`
 }
 
 // standing is what a node has of the resource.
 type standing struct {
-	Down      string // Why the resource cannot be used on the node, or "".
-	IsPrimary bool
-	HasDisks  bool
-	IsFit     bool // It has good disks and quorum.
-	MayLag    bool // A Primary does not wait for its disks.
+	Down      string `json:"Down"` // Why the resource cannot be used on the node, or "".
+	IsPrimary bool   `json:"IsPrimary"`
+	HasDisks  bool   `json:"HasDisks"`
+	IsFit     bool   `json:"IsFit"`  // It has good disks and quorum.
+	MayLag    bool   `json:"MayLag"` // A Primary does not wait for its disks.
 
-	Connected, Primaries []string // The names of its peers.
+	Connected []string `json:"Connected"` // The names of its peers.
+	Primaries []string `json:"Primaries"`
 
-	Service      servicefile.Mode // It is empty without a service.
-	IsUnfinished bool             // A restore has not ended.
-	Restoring    string           // The name of its state, if that is known.
-	Restore      *control.Restore // The record of the last restore. An agent of 0.6 does not tell.
+	Service      servicefile.Mode `json:"Service"`      // It is empty without a service.
+	IsUnfinished bool             `json:"IsUnfinished"` // A restore has not ended.
+	Restoring    string           `json:"Restoring"`    // The name of its state, if that is known.
+	Restore      *control.Restore `json:"Restore"`      // The record of the last restore. An agent of 0.6 does not tell.
 
-	Home       *farcopy.Home
-	IsRepeated bool
-	Unreadable string // Why Home is not known.
+	Home       *farcopy.Home `json:"Home"`
+	IsRepeated bool          `json:"IsRepeated"`
+	Unreadable string        `json:"Unreadable"` // Why Home is not known.
 }
 
 func (s *standing) seesPrimary(name string) bool { return slices.Contains(s.Primaries, name) }

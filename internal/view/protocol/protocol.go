@@ -41,33 +41,38 @@ const (
 
 // Request asks for a view. Its fields are those of view.Options.
 type Request struct {
-	Level                     release.Level
-	Resource, Follower, Since string
-	Once, Force               bool
+	Level    release.Level `json:"Level"`
+	Resource string        `json:"Resource"`
+	Follower string        `json:"Follower"`
+	Since    string        `json:"Since"`
+	Once     bool          `json:"Once"`
+	Force    bool          `json:"Force"`
 
 	// Unreadable asks for no view, but for a mend of that place. The Answer has a Refusal unless it is mended.
-	Unreadable *Place
+	Unreadable *Place `json:"Unreadable"`
 
 	// Wanted asks for no view, but for a block from any good disk. The Answer has a Refusal if none can read it, and
 	// no Data if none has that content.
-	Wanted *Block
+	Wanted *Block `json:"Wanted"`
 
 	// CopiesOf asks for no view, but for a block as it is on each good disk. Accept has the daemon's own disk forget the
 	// checksum of a block of which no good disk has a good copy. Both Answers have the Copies that were there, or a Refusal.
-	CopiesOf, Accept *Block
+	CopiesOf *Block `json:"CopiesOf"`
+	Accept   *Block `json:"Accept"`
 }
 
 // Block names a block of a volume, and the checksum of its content where that matters.
 type Block struct {
-	Volume int
-	Offset int64
-	Sum    uint32
+	Volume int    `json:"Volume"`
+	Offset int64  `json:"Offset"`
+	Sum    uint32 `json:"Sum"`
 }
 
 // Place is a range of a volume, in bytes.
 type Place struct {
-	Volume         int
-	Offset, Length int64
+	Volume int   `json:"Volume"`
+	Offset int64 `json:"Offset"`
+	Length int64 `json:"Length"`
 }
 
 // MendPatience is how long the daemon waits for a mend. Each look at a bad sector may take many seconds.
@@ -75,24 +80,24 @@ const MendPatience = 5 * time.Minute
 
 // Answer describes the view, or has only a Refusal.
 type Answer struct {
-	Level     release.Level
-	Refusal   string
-	Time      time.Time
-	Mark      string
-	HasQuorum bool
-	Volumes   []Volume
-	Doubted   []Place
-	Data      []byte
-	Copies    []Copy
+	Level     release.Level `json:"Level"`
+	Refusal   string        `json:"Refusal"`
+	Time      time.Time     `json:"Time"`
+	Mark      string        `json:"Mark"`
+	HasQuorum bool          `json:"HasQuorum"`
+	Volumes   []Volume      `json:"Volumes"`
+	Doubted   []Place       `json:"Doubted"`
+	Data      []byte        `json:"Data"`
+	Copies    []Copy        `json:"Copies"`
 }
 
 // Copy is a block on one disk.
 type Copy struct {
-	Node         string
-	IsLocal      bool
-	IsRotten     bool // It does not fit its checksum.
-	IsUnreadable bool // The disk cannot read some of its sectors. Data has zeroes for those.
-	Data         []byte
+	Node         string `json:"Node"`
+	IsLocal      bool   `json:"IsLocal"`
+	IsRotten     bool   `json:"IsRotten"`     // It does not fit its checksum.
+	IsUnreadable bool   `json:"IsUnreadable"` // The disk cannot read some of its sectors. Data has zeroes for those.
+	Data         []byte `json:"Data"`
 }
 
 // IsGood reports whether an application could be given the copy.
@@ -100,12 +105,13 @@ func (c Copy) IsGood() bool { return !c.IsRotten && !c.IsUnreadable }
 
 // Volume is a volume in an Answer.
 type Volume struct {
-	Number        int
-	Size          int64
-	HasChanges    bool
-	HasSums       bool // Its disk stores checksums.
-	Current, Disk uint64
-	Ancestors     []uint64
+	Number     int      `json:"Number"`
+	Size       int64    `json:"Size"`
+	HasChanges bool     `json:"HasChanges"`
+	HasSums    bool     `json:"HasSums"` // Its disk stores checksums.
+	Current    uint64   `json:"Current"`
+	Disk       uint64   `json:"Disk"`
+	Ancestors  []uint64 `json:"Ancestors"`
 }
 
 // SendRequest writes a request with the level of this program.

@@ -23,24 +23,25 @@ var bequestFile = stored.Kind{}
 
 // Handing names a disk at a moment.
 type Handing struct {
-	Disk uint64 // Its device UUID.
-	Size int64
-	At   time.Duration // The time since the boot.
+	Disk uint64        `json:"Disk"` // Its device UUID.
+	Size int64         `json:"Size"`
+	At   time.Duration `json:"At"` // The time since the boot.
 }
 
 // bequest is the first line of the file. The engine's set follows, then the sets of the followers, and then the
 // CRC-32 of all that, which a file of 0.4 lacks.
 type bequest struct {
-	Version int
+	Version int `json:"Version"`
 	Handing
-	Followers []storedFollower
+	Followers []storedFollower `json:"Followers"`
 }
 
 const bequestVersion = 1
 
 type storedFollower struct {
 	follower
-	HasBetween, HasAfter bool
+	HasBetween bool `json:"HasBetween"`
+	HasAfter   bool `json:"HasAfter"`
 }
 
 // Bequeath writes the file. recent is the set of an engine that has ended.

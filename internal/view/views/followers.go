@@ -16,10 +16,11 @@ type Followers struct{ all []*follower }
 
 // follower has two marks, because the daemon never learns whether the last view has been stored.
 type follower struct {
-	Name         string
-	Stored, Last string      // The marks of the view that the follower had when it came last, and of the one it got then.
-	between      *grains.Set // The changes from Stored to Last, or nil if they are not known. A view may be reading it.
-	after        *grains.Set // The changes from Last to the beginning of the engine's set, or nil for none.
+	Name    string      `json:"Name"`
+	Stored  string      `json:"Stored"` // The marks of the view that the follower had when it came last, and of the one it got then.
+	Last    string      `json:"Last"`
+	between *grains.Set // The changes from Stored to Last, or nil if they are not known. A view may be reading it.
+	after   *grains.Set // The changes from Last to the beginning of the engine's set, or nil for none.
 }
 
 // Advance is called for each view of a follower, and takes over the set that the engine has just ended. It returns what
