@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/internal/pause"
 )
 
 // Deleter has the two commands that delete a device. A Controller is one.
@@ -27,8 +29,9 @@ func DeleteWithoutWaiting(ctx context.Context, d Deleter, id int) error {
 	if err := d.DeleteAsync(ctx, id); !errors.Is(err, ErrUnsupported) {
 		return err
 	}
-	for patience := firstDeletePatience; ; patience *= 2 {
-		short, cancel := context.WithTimeout(ctx, patience)
+	timeouts := pause.Backoff{First: firstDeletePatience}
+	for {
+		short, cancel := context.WithTimeout(ctx, timeouts.Next())
 		err := d.Delete(short, id)
 		cancel()
 		if errors.Is(err, unix.EINTR) {

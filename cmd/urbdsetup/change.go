@@ -11,6 +11,7 @@ import (
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/cli/refusal"
 	"github.com/urbd/urbd/internal/cli/terminal"
+	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/replication/state"
 )
 
@@ -76,13 +77,15 @@ const (
 
 func (t *tool) request(c *call) (*genl.Message, error) {
 	m, waited := c.message(), time.Duration(0)
-	for pause := retryFirst; ; pause *= 2 {
+	backoff := pause.Backoff{First: retryFirst}
+	for {
 		reply, err := t.doAfterZeroing(m)
 		if err != nil || reply.Code() != genl.SSInTransientState || waited >= retryTotal {
 			return reply, err
 		}
-		time.Sleep(pause)
-		waited += pause
+		delay := backoff.Next()
+		time.Sleep(delay)
+		waited += delay
 	}
 }
 
@@ -96,7 +99,8 @@ const (
 func (t *tool) doAfterZeroing(m *genl.Message) (*genl.Message, error) {
 	reported := time.Now().Add(zeroingPause - zeroingReport)
 	advice := " To use the room at once as it is, interrupt the command and repeat it with --keep-data."
-	for pause := retryFirst; ; pause = min(2*pause, zeroingPause) {
+	backoff := pause.Backoff{First: retryFirst, Max: zeroingPause}
+	for {
 		reply, err := t.client.Do(m)
 		if err != nil || reply.Code() != genl.SSConcurrentStChg {
 			return reply, err
@@ -109,7 +113,7 @@ func (t *tool) doAfterZeroing(m *genl.Message) (*genl.Message, error) {
 			fmt.Fprintln(t.err, strings.Join(said.InfoText, " ")+advice)
 			reported, advice = time.Now(), ""
 		}
-		time.Sleep(pause)
+		time.Sleep(backoff.Next())
 	}
 }
 

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/internal/pause"
 )
 
 // maxDatagram bounds what is read at once. The largest message of the family, a
@@ -143,14 +145,14 @@ const (
 // send delivers b to a port id. A receiver that does not read for sendPatience is
 // given up with EAGAIN; one that is gone is ECONNREFUSED.
 func (s *socket) send(port uint32, b []byte) error {
-	deadline, pause := time.Now().Add(sendPatience), time.Millisecond
+	deadline := time.Now().Add(sendPatience)
+	backoff := pause.Backoff{First: time.Millisecond, Max: sendPauseMax}
 	for {
 		err := s.sendOnce(port, 0, b)
 		if err != unix.EAGAIN || time.Now().After(deadline) {
 			return os.NewSyscallError("sendto", err)
 		}
-		time.Sleep(pause)
-		pause = min(2*pause, sendPauseMax)
+		time.Sleep(backoff.Next())
 	}
 }
 

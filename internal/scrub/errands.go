@@ -21,7 +21,9 @@ import (
 
 // insist repeats f while it is interrupted. An errand does not wait for long, because its administrator does.
 func insist(ctx context.Context, f func() error) (err error) {
-	for delay := firstPause; ; delay *= 2 {
+	backoff := pause.Backoff{First: firstPause}
+	for {
+		delay := backoff.Next()
 		if err = f(); !errors.Is(err, mend.ErrInterrupted) || delay > longestPause {
 			return err
 		}

@@ -128,7 +128,8 @@ func (j *job) progress() {
 
 // scrub runs the passes, and goes on after each error that passes.
 func (j *job) scrub(ctx context.Context) error {
-	for delay := firstPause; ; delay = min(2*delay, longestPause) {
+	backoff := pause.Backoff{First: firstPause, Max: longestPause}
+	for {
 		before := j.s.Position
 		err := j.runPasses(ctx)
 		why, passes := whyWaiting(err)
@@ -136,13 +137,13 @@ func (j *job) scrub(ctx context.Context) error {
 			return err
 		}
 		if j.s.Position != before {
-			delay = firstPause
+			backoff.Reset()
 		}
 		if j.s.Why != why {
 			j.s.State, j.s.Why = control.ScrubWaiting, why
 			j.report()
 		}
-		if err := pause.For(ctx, delay); err != nil {
+		if err := backoff.Wait(ctx); err != nil {
 			return err
 		}
 	}

@@ -58,7 +58,9 @@ func (j *job) copies(volume uint32) mend.Volume {
 func repeatingDropped(copies mend.Volume) mend.Volume {
 	return func(ctx context.Context, r look.Request, data []byte) (look.Result, error) {
 		learns := r.Kind == look.Sums && r.Learners != 0
-		for delay := firstPause; ; delay *= 2 {
+		backoff := pause.Backoff{First: firstPause}
+		for {
+			delay := backoff.Next()
 			seen, err := copies(ctx, r, data)
 			if err != nil || seen.Outcome != look.Dropped || r.Expected != nil || r.Tested != 0 || learns || delay > longestPause {
 				return seen, err

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/internal/witness/link"
 )
 
@@ -16,12 +17,15 @@ import (
 type call struct {
 	isBusy bool
 	due    time.Time
-	pause  time.Duration
+	step   int      // The number of calls since the last one that has brought a link.
 	linked *link.ID // The link that the last call has brought.
 }
 
-// These are the first and the longest pause between two calls.
-const firstPause, longestPause = time.Second, 8 * time.Second
+// callBackoff has the delays between two calls. Step 0 follows a call that has brought a link.
+var callBackoff = pause.Backoff{First: 250 * time.Millisecond, Max: 4 * time.Second}
+
+// warnAtStep is the step of callBackoff at which the log says that nobody answers at an address.
+const warnAtStep = 3
 
 func (s *site) setCalls(addresses []string) {
 	s.mu.Lock()
@@ -46,7 +50,7 @@ func (s *site) callServers() {
 	for _, address := range wanted {
 		switch c := s.calls[address]; {
 		case c == nil: // The server gets a moment to dial by itself.
-			s.calls[address] = &call{pause: firstPause, due: now.Add(firstPause / 2)}
+			s.calls[address] = &call{due: now.Add(callBackoff.Delay(1))}
 		case !c.isBusy && now.After(c.due) && !s.hasLink(c.linked):
 			c.isBusy = true
 			s.w.tasks.Go(func() { s.call(address, c) })
@@ -71,10 +75,11 @@ func (s *site) call(address string, c *call) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	c.step++
 	if linked != nil {
-		c.linked, c.pause = linked, firstPause/2
-	} else if c.pause == longestPause/2 && slices.Contains(s.given, address) {
+		c.linked, c.step = linked, 0
+	} else if c.step == warnAtStep && slices.Contains(s.given, address) {
 		s.log.Warn().Str("address", address).AnErr("error", err).Msg("no server waits for its witness there. The witness goes on dialing")
 	}
-	c.isBusy, c.due, c.pause = false, time.Now().Add(c.pause/2), min(2*c.pause, longestPause)
+	c.isBusy, c.due = false, time.Now().Add(callBackoff.Delay(c.step))
 }

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/ublk/uring"
 )
 
@@ -232,11 +233,12 @@ func (e *Engine) watch(ended <-chan error) {
 	err := <-ended
 	task := fmt.Sprintf("/proc/self/task/%d", e.tid)
 	stuck := time.Now().Add(threadPatience)
-	for wait := 100 * time.Microsecond; ; wait = min(2*wait, 10*time.Millisecond) {
+	backoff := pause.Backoff{First: 100 * time.Microsecond, Max: 10 * time.Millisecond}
+	for {
 		if _, err := os.Stat(task); err != nil || e.hangs() && !e.serves() && time.Now().After(stuck) {
 			break
 		}
-		time.Sleep(wait) // There is no call that waits for the end of a thread.
+		time.Sleep(backoff.Next()) // There is no call that waits for the end of a thread.
 	}
 	close(e.left)
 	e.serving.Lock()

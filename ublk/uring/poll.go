@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/internal/pause"
 )
 
 // pollers counts the threads that poll; mayPoll is how many may, and pollLimit for how long.
@@ -42,7 +44,7 @@ const (
 // habit is what a thread has learned of its waits. Its times are those of clock.
 type habit struct {
 	credit int
-	pause  time.Duration
+	pauses int           // The number of pauses that have followed each other without a gap.
 	resume time.Duration // the end of the pause
 }
 
@@ -58,13 +60,11 @@ func (h *habit) waited(short bool) {
 
 // displaced notes that another thread has had the CPU from then until now.
 func (h *habit) displaced(then, now time.Duration) {
-	if then-h.resume < shortestPause {
-		h.pause *= 2
-	} else {
-		h.pause = 0
+	if then-h.resume >= shortestPause {
+		h.pauses = 0
 	}
-	h.pause = min(max(h.pause, shortestPause), longestPause)
-	h.resume = now + h.pause
+	h.resume = now + pause.Backoff{First: shortestPause, Max: longestPause}.Delay(h.pauses)
+	h.pauses++
 }
 
 var born = time.Now()

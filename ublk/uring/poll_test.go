@@ -48,7 +48,7 @@ func TestHabit_Displaced(t *testing.T) {
 	now += time.Minute
 	h.displaced(now, now+slice)
 	if h.polls(now+slice) || !h.polls(now+slice+shortestPause) {
-		t.Errorf("the pause after a calm minute is %v", h.pause)
+		t.Errorf("the pause after a calm minute ends at %v", h.resume)
 	}
 }
 

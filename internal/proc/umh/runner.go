@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/internal/jsonform"
+	"github.com/urbd/urbd/internal/pause"
 )
 
 // Runner starts helpers.
@@ -61,12 +62,13 @@ func (r *Runner) Run(c *Call) (End, error) {
 
 // repeat makes attempts until one of them has started the program.
 func repeat(attempt func(*Call) (End, error), c *Call) (End, error) {
-	for n, pause := 1, firstPause; ; n, pause = n+1, 2*pause {
+	backoff := pause.Backoff{First: firstPause}
+	for n := 1; ; n++ {
 		end, err := attempt(c)
 		if n == attempts || !errors.Is(err, errNotStarted) || errors.Is(err, errNoService) {
 			return end, err
 		}
-		time.Sleep(pause)
+		time.Sleep(backoff.Next())
 	}
 }
 
@@ -103,8 +105,9 @@ func awaitReader(conn *net.UnixConn, patience time.Duration) error {
 		return err
 	}
 	deadline := time.Now().Add(patience)
-	for pause := time.Millisecond; time.Now().Before(deadline); pause = min(2*pause, 100*time.Millisecond) {
-		time.Sleep(pause)
+	backoff := pause.Backoff{First: time.Millisecond, Max: 100 * time.Millisecond}
+	for time.Now().Before(deadline) {
+		time.Sleep(backoff.Next())
 		var unread int
 		var asked error
 		err := raw.Control(func(fd uintptr) { unread, asked = unix.IoctlGetInt(int(fd), unix.SIOCOUTQ) })

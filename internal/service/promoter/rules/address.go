@@ -1,6 +1,10 @@
 package rules
 
-import "time"
+import (
+	"time"
+
+	"github.com/urbd/urbd/internal/pause"
+)
 
 // The package's comment explains these.
 const (
@@ -25,7 +29,8 @@ type address struct {
 	isSet   bool          // The kernel may have the addresses.
 	expires time.Duration
 
-	announceAt, announcePause time.Duration
+	announceAt     time.Duration
+	announcePauses pause.Backoff
 }
 
 func (a *address) isValid(now time.Duration) bool { return a.isSet && now < a.expires }
@@ -36,14 +41,15 @@ func (a *address) hold(f *Facts, d *Decision) {
 		lifetime := (r.ConfirmedAt + addressHold - f.Now).Truncate(time.Second)
 		if lifetime > 0 && f.Now+lifetime > a.expires {
 			if !a.isValid(f.Now) {
-				a.announceAt, a.announcePause = f.Now, firstAnnouncePause
+				a.announceAt = f.Now
+				a.announcePauses = pause.Backoff{First: firstAnnouncePause, Max: lastAnnouncePause}
 			}
 			a.isSet, a.expires, d.Lifetime = true, f.Now+lifetime, lifetime
 		}
 	}
 	if d.Lifetime != 0 && f.Now >= a.announceAt {
 		d.Announce = true
-		a.announceAt, a.announcePause = f.Now+a.announcePause, min(2*a.announcePause, lastAnnouncePause)
+		a.announceAt = f.Now + a.announcePauses.Next()
 	}
 	if !a.isValid(f.Now) {
 		a.drop(d)

@@ -1,6 +1,10 @@
 package rules
 
-import "time"
+import (
+	"time"
+
+	"github.com/urbd/urbd/internal/pause"
+)
 
 // This file decides what follows a failure of the service on this node.
 //
@@ -47,7 +51,7 @@ func (m *Machine) Fail(now time.Duration, why string) {
 }
 
 func (m *Machine) failurePause() time.Duration {
-	return min(firstFailurePause<<min(m.turns.count-1, 16), lastFailurePause)
+	return pause.Backoff{First: firstFailurePause, Max: lastFailurePause}.Delay(m.turns.count - 1)
 }
 
 // ForgetFailures makes the earlier failures of the service count no more.
