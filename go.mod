@@ -18,7 +18,6 @@ require (
 	github.com/rs/zerolog v1.36.0
 	github.com/vishvananda/netlink v1.3.1
 	github.com/zeebo/xxh3 v1.2.1
-	golang.org/x/crypto v0.62.0
 	golang.org/x/sync v0.25.0
 	golang.org/x/sys v0.51.0
 	golang.org/x/text v0.45.0

@@ -55,9 +55,7 @@ func giveCiphers(t testing.TB, a, b [2]int) {
 			t.Fatal(err)
 		}
 		for fd, end := range map[int]*ktls.Derived{a[i]: server, b[i]: client} {
-			if cipherOf[fd], err = end.UserTLS(); err != nil {
-				t.Fatal(err)
-			}
+			cipherOf[fd] = end.UserTLS()
 		}
 	}
 	t.Cleanup(func() { clear(cipherOf) })

@@ -62,7 +62,7 @@ var rules = []rule{
 	{dir: "transport/usertls"},
 	{dir: "transport/lanes", allow: []string{"transport/route", "transport/usertls", unix}},
 	{dir: "transport/linkspeed", allow: []string{"github.com/vishvananda/netlink", unix}},
-	{dir: "transport/ktls", allow: []string{"golang.org/x/crypto/chacha20poly1305", "transport/keyring", "transport/usertls", unix}},
+	{dir: "transport/ktls", allow: []string{"transport/keyring", "transport/usertls", unix}},
 	{dir: "replication/engine", allow: append([]string{"replication", "replication/checksum", "replication/engine/grains", "replication/look", "transport/tcpstate", "transport/wire", "ublk/uring", unix, zerolog}, pureParts...)},
 	{dir: "replication/disk", allow: []string{"replication/unit", "replication/md", "ublk/uring", unix, zerolog}},
 	{dir: "replication/sim", allow: []string{"github.com/zeebo/xxh3", "internal/scrub/mend", "replication/...", "transport/wire"}},

@@ -55,14 +55,15 @@ func derive(c net.Conn, secret []byte, purpose string, server bool, verify func(
 	if err != nil {
 		return nil, fmt.Errorf("make a certificate: %w", err)
 	}
-	d := &Derived{purpose: purpose, server: server}
-	d.Conn, d.session, err = agree(&recordwise{Conn: c}, server, &tls.Config{
-		Certificates:                []tls.Certificate{{Certificate: [][]byte{certificate}, PrivateKey: key}},
-		CurvePreferences:            []tls.CurveID{tls.X25519, tls.CurveP256}, // Each flight fits into one small packet. FIPS 140 allows only P-256.
-		DynamicRecordSizingDisabled: true,
-		VerifyConnection:            verify,
+	k, err := agree(c, server, &tls.Config{
+		Certificates:     []tls.Certificate{{Certificate: [][]byte{certificate}, PrivateKey: key}},
+		CurvePreferences: []tls.CurveID{tls.X25519, tls.CurveP256}, // Each flight fits into one small packet. FIPS 140 allows only P-256.
+		VerifyConnection: verify,
 	})
-	return d, err
+	if err != nil {
+		return nil, err
+	}
+	return &Derived{Conn: k.conn, session: k, purpose: purpose, server: server}, nil
 }
 
 func derivedKey(secret []byte, purpose string, server bool) ed25519.PrivateKey {
@@ -100,9 +101,9 @@ func (d *Derived) Ends() Ends { return d.session.ends }
 func (d *Derived) Install(c *net.TCPConn) error { return d.session.installOn(c) }
 
 // UserTLS leaves the rest to the owner of the socket, who has to send and receive through the result. Nothing may be read or
-// written through d, before or afterwards, and it may be called only once: a nonce would be used twice.
-func (d *Derived) UserTLS() (*usertls.Stream, error) {
-	k := d.session
+// written through d, before or afterwards, and UserTLS may be called only once.
+func (d *Derived) UserTLS() *usertls.Stream {
+	conn := d.Conn
 	d.Conn, d.session = nil, nil
-	return k.userStream()
+	return usertls.NewStream(conn)
 }

@@ -3,12 +3,12 @@ package ktls
 import (
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"time"
+
+	"github.com/urbd/urbd/transport/usertls"
 )
 
 // Options are what a connection is encrypted by.
@@ -60,6 +60,7 @@ func (k *session) installOn(c *net.TCPConn) error {
 
 // session is what a handshake has agreed on.
 type session struct {
+	conn          *tls.Conn
 	suite         uint16
 	send, receive []byte              // traffic secrets
 	shown         []*x509.Certificate // by the peer
@@ -71,17 +72,16 @@ func (cr *Credentials) handshake(c net.Conn, peer string, server bool) (*session
 	if server {
 		r = &cr.server
 	}
-	_, k, err := agree(&recordwise{Conn: c}, server, &tls.Config{
+	return agree(c, server, &tls.Config{
 		ServerName:       peer,
 		Certificates:     []tls.Certificate{r.own},
 		VerifyConnection: func(s tls.ConnectionState) error { return r.verify(s.PeerCertificates, peer, time.Now()) },
 	})
-	return k, err
 }
 
 // agree does a handshake of TLS 1.3 in which both ends prove that they have the key of the certificate that they show.
 // The caller has to judge the peer's certificate: the library's check asks no client for its name, and is left out.
-func agree(c net.Conn, server bool, config *tls.Config) (*tls.Conn, *session, error) {
+func agree(c net.Conn, server bool, config *tls.Config) (*session, error) {
 	begin, ours, theirs := tls.Client, "CLIENT_TRAFFIC_SECRET_0", "SERVER_TRAFFIC_SECRET_0"
 	if server {
 		begin, ours, theirs = tls.Server, theirs, ours
@@ -90,15 +90,16 @@ func agree(c net.Conn, server bool, config *tls.Config) (*tls.Conn, *session, er
 	config.MinVersion, config.KeyLogWriter = tls.VersionTLS13, log
 	config.SessionTicketsDisabled = true // a ticket would be a record that neither kernel has counted
 	config.InsecureSkipVerify, config.ClientAuth = true, tls.RequireAnyClientCert
-	conn := begin(c, config)
+	config.DynamicRecordSizingDisabled = true // usertls counts on one record for each write.
+	conn := begin(&usertls.Carrier{Conn: c}, config)
 	if err := conn.Handshake(); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	if log[ours] == nil || log[theirs] == nil {
 		panic("ktls: a handshake without traffic secrets")
 	}
 	is := conn.ConnectionState()
-	return conn, &session{is.CipherSuite, log[ours], log[theirs], is.PeerCertificates, endsOf(&is, server)}, nil
+	return &session{conn, is.CipherSuite, log[ours], log[theirs], is.PeerCertificates, endsOf(&is, server)}, nil
 }
 
 // secrets is a key log, by label: crypto/tls gives its secrets away in no other manner.
@@ -110,30 +111,4 @@ func (s secrets) Write(line []byte) (int, error) {
 	_, err := fmt.Sscanf(string(line), "%s %x %x", &label, &random, &secret)
 	s[label] = secret
 	return len(line), err
-}
-
-// recordwise never reads beyond the end of a record, as crypto/tls would: what follows the
-// handshake has to stay in the socket.
-type recordwise struct {
-	net.Conn
-	header []byte // what was not handed on yet
-	body   int    // bytes that were not read yet
-}
-
-func (r *recordwise) Read(b []byte) (n int, err error) {
-	if len(r.header) == 0 && r.body == 0 {
-		header := make([]byte, 5) // type, version, length
-		if _, err := io.ReadFull(r.Conn, header); err != nil {
-			return 0, err
-		}
-		r.header, r.body = header, int(binary.BigEndian.Uint16(header[3:]))
-	}
-	if len(r.header) > 0 {
-		n = copy(b, r.header)
-		r.header = r.header[n:]
-		return n, nil
-	}
-	n, err = r.Conn.Read(b[:min(len(b), r.body)])
-	r.body -= n
-	return n, err
 }

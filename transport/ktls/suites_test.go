@@ -35,7 +35,7 @@ func withOpenSSL(t *testing.T, flags ...string) (ours usertls.Over, in io.WriteC
 	t.Cleanup(func() { c.Close() })
 	_ = c.SetDeadline(limit)
 	k := must(must(Load(Keys{}, ca.Node("alpha", ca))).handshake(c, "beta", true))
-	return usertls.Over{Stream: must(k.userStream()), Conn: c}, in, out
+	return usertls.Over{Stream: usertls.NewStream(k.conn), Conn: c}, in, out
 }
 
 // OpenSSL opens our records, and we open its own. It pads them, and says goodbye with an alert.
@@ -64,10 +64,32 @@ func TestRecordsFitOpenSSL(t *testing.T) {
 	}
 }
 
-func TestChangeOfKeysEndsAStream(t *testing.T) {
+// Data go on in both directions after the peer has changed its own keys.
+func TestKeyUpdateOfThePeerIsFollowed(t *testing.T) {
+	ours, in, out := withOpenSSL(t)
+	must(in.Write([]byte("k\n"))) // This command makes the client change its keys.
+	room := ours.Room(make([]byte, usertls.RecordRoom))
+	const keyUpdateBytes = 5 + 5 + 1 + 16 // The header, the message, its type and the tag.
+	ours.Received(must(io.ReadFull(ours.Conn, room[:keyUpdateBytes])))
+
+	got := make([]byte, 5)
+	must(in.Write([]byte("ping\n")))
+	must(io.ReadFull(ours, got))
+	if string(got) != "ping\n" {
+		t.Errorf("we have got %q", got)
+	}
+	must(ours.Write([]byte("pong\n")))
+	must(io.ReadFull(out, got))
+	if string(got) != "pong\n" {
+		t.Errorf("OpenSSL has got %q", got)
+	}
+}
+
+// crypto/tls writes nothing after an answer that it could not send, so a stream that went on would lose all our data in silence.
+func TestKeyUpdateThatNeedsAnAnswerEndsTheStream(t *testing.T) {
 	ours, in, _ := withOpenSSL(t)
-	must(in.Write([]byte("k\n"))) // That is the client's command for it.
-	if _, err := ours.Read(make([]byte, 1)); err == nil || !strings.Contains(err.Error(), "change of keys") {
+	must(in.Write([]byte("K\n"))) // This command also asks us to change our keys.
+	if _, err := ours.Read(make([]byte, 1)); err == nil || !strings.Contains(err.Error(), "key update") {
 		t.Errorf("the stream ends with %v", err)
 	}
 }

@@ -74,10 +74,8 @@ func (a *attempt) encrypt(ctx context.Context) (err error) {
 	a.dataEnds, a.controlEnds = data.Ends(), control.Ends()
 	// A path that leaves a connection is shut down behind its last chunk, of which the kernel's TLS may drop the end.
 	if a.chunked || !a.kernel.usable() {
-		if a.ownTLS[0], err = data.UserTLS(); err == nil {
-			a.ownTLS[1], err = control.UserTLS()
-		}
-		return err
+		a.ownTLS[0], a.ownTLS[1] = data.UserTLS(), control.UserTLS()
+		return nil
 	}
 	if err := errors.Join(data.Install(a.data), control.Install(a.control)); err != nil {
 		a.kernel.isUsable.Store(false)

@@ -1,13 +1,15 @@
-// Package usertls is the record layer of TLS 1.3 (RFC 8446, 5), for a stream that the kernel's TLS cannot encrypt.
-// crypto/tls has done the handshake, and its AEAD ciphers do the cryptography. The package does no I/O: the stream's owner
-// sends the records that Encrypt makes, and receives into the Room of Decrypt.
+// Package usertls encrypts a stream with crypto/tls where the kernel's TLS cannot be used. After the handshake, crypto/tls
+// reads and writes only memory, so the stream's owner does all I/O and can do it in an io_uring.
 //
 //	bytes ──► Encrypt ──► records ──► the owner's send
 //	bytes ◄── Decrypt ◄── Room, Received ◄── the owner's receive
 //
-// crypto/tls would copy each byte twice on each side, and has one state for both directions. Here a byte is copied once when
-// it is sent, and is decrypted into its place.
+// Carrier is the net.Conn below the tls.Conn, and Stream is what the owner uses. Over is a Stream on a blocking connection.
 //
-// The peer may leave its records to its kernel, or to crypto/tls. No alert is ever sent, because the kernel's TLS would report
-// an error for it. Keys never change within a stream: transport.Renewal replaces the socket in time.
+// The peer may encrypt in its kernel, which reports an error for any record that is not data. So a Stream never sends
+// close_notify, and never begins a key update: transport.Renewal replaces the socket before its keys are used up.
+//
+// No release of urbd sends a KeyUpdate either. If one arrives, the Stream follows the peer's new keys. A KeyUpdate that
+// asks us to change our own keys needs an answer, which the receiving side has no means to send. It ends the stream with an
+// error, unless the answer happens to fit between the records of an Encrypt that is running.
 package usertls

@@ -1,11 +1,8 @@
 package usertls
 
-import (
-	"encoding/binary"
-	"io"
-)
+import "io"
 
-// Over has a stream use a connection that blocks. It reads nothing beyond the record that it needs, so that another owner of the
+// Over is a Stream on a connection that blocks. It reads nothing beyond the record that it needs, so that another owner of the
 // socket can go on.
 type Over struct {
 	*Stream
@@ -28,12 +25,9 @@ func (o Over) Read(b []byte) (int, error) {
 		if err := o.Failure(); err != nil {
 			return 0, err
 		}
-		room, size := o.Room(make([]byte, RecordRoom)), headerBytes
-		if len(o.records) >= headerBytes {
-			size += int(binary.BigEndian.Uint16(o.records[3:]))
-		}
-		n, err := o.Conn.Read(room[:size-len(o.records)])
-		if o.Received(n); n == 0 && err != nil {
+		n, err := o.carrier.framing.read(o.Conn, o.Room(make([]byte, RecordRoom)))
+		o.Received(n)
+		if n == 0 && err != nil {
 			return 0, err
 		}
 	}

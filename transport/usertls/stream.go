@@ -1,160 +1,132 @@
 package usertls
 
 import (
-	"crypto/cipher"
-	"encoding/binary"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
+	"net"
 )
 
 const (
-	headerBytes = 5        // The type, the version and the length of what follows.
-	recordBytes = 16 << 10 // The most that a record carries.
+	headerBytes = 5        // A record's header has the type, the version and the length of the body.
+	recordBytes = 16 << 10 // The most data that a record carries.
 
 	// RecordRoom is enough for any record.
 	RecordRoom = headerBytes + recordBytes + 256
-
-	typeAlert = 21
-	typeData  = 23
-	version   = 0x0303
 )
 
 // Pair has the streams of a connection: data and control. Both are nil if the kernel encrypts, or nobody does.
 type Pair [2]*Stream
 
-// Key protects one direction of a stream, from its first record on.
-type Key struct {
-	AEAD cipher.AEAD
-	IV   [12]byte
-
-	count uint64 // The records so far.
-	nonce [12]byte
-}
-
-// nextNonce returns the nonce of the next record (5.3).
-func (k *Key) nextNonce() []byte {
-	k.nonce = k.IV
-	binary.BigEndian.PutUint64(k.nonce[4:], binary.BigEndian.Uint64(k.IV[4:])^k.count)
-	if k.count++; k.count == 0 {
-		panic("usertls: a key has protected 2^64 records")
-	}
-	return k.nonce[:]
-}
-
-// Stream is both directions of a connection. One goroutine may encrypt while another one does all the rest.
+// Stream is both directions of a connection. One goroutine may call Encrypt while another one calls the other methods.
 type Stream struct {
-	send Key
-	_    [64]byte // The directions share no cache line.
+	tls     *tls.Conn
+	carrier *Carrier
 
-	receive Key
-	records []byte // What was received, and is not decrypted yet.
-	plain   []byte // What is left of a record that was decrypted where it lay.
-	failure error
+	gathered []byte // Encrypt joins small parts here, so that they share a record.
+
+	// crypto/tls does not tell whether it has more data, so the Stream reads one byte ahead.
+	ahead    [1]byte
+	hasAhead bool
+	failure  error
 }
 
-// New returns the stream of a handshake that has just ended.
-func New(send, receive Key) *Stream { return &Stream{send: send, receive: receive} }
+// NewStream takes over a connection whose handshake has just ended. The connection must have been made on a *Carrier, with
+// DynamicRecordSizingDisabled, and must not be used afterwards. The socket below stays open.
+func NewStream(c *tls.Conn) *Stream {
+	carrier := c.NetConn().(*Carrier)
+	carrier.Conn = nil
+	return &Stream{tls: c, carrier: carrier, gathered: make([]byte, 0, recordBytes)}
+}
 
-// Encrypt appends records with the bytes of parts to dst, as long as that has RecordRoom. It returns the parts that are left,
-// whose first one it may have shortened, and how many bytes the records carry.
+// Encrypt appends records with the bytes of parts to dst, as long as dst has RecordRoom. It returns the parts that are left,
+// whose first one it may have shortened, and how many bytes it has taken.
+//
+// Once the receiving side has met a fatal error, crypto/tls makes no more records. The bytes are then lost as on a broken
+// connection, and Failure reports the error.
 func (s *Stream) Encrypt(dst []byte, parts [][]byte) (records []byte, rest [][]byte, n int) {
 	for len(parts) > 0 && cap(dst)-len(dst) >= RecordRoom {
-		header := dst[len(dst):][:headerBytes]
-		body := header[headerBytes:headerBytes]
-		for len(parts) > 0 && len(body) < recordBytes {
-			piece := parts[0][:min(len(parts[0]), recordBytes-len(body))]
-			body = append(body, piece...)
-			if parts[0] = parts[0][len(piece):]; len(parts[0]) == 0 {
+		data := s.gathered
+		for len(parts) > 0 && len(data) < recordBytes {
+			piece := parts[0][:min(len(parts[0]), recordBytes-len(data))]
+			if len(piece) == recordBytes {
+				data = piece // A piece that fills the record needs no copy.
+			} else {
+				data = append(data, piece...)
+			}
+			parts[0] = parts[0][len(piece):]
+			if len(parts[0]) == 0 {
 				parts = parts[1:]
 			}
 		}
-		n += len(body)
-		body = append(body, typeData)
-		header[0] = typeData
-		binary.BigEndian.PutUint16(header[1:], version)
-		binary.BigEndian.PutUint16(header[3:], uint16(len(body)+s.send.AEAD.Overhead()))
-		body = s.send.AEAD.Seal(body[:0], s.send.nextNonce(), body, header)
-		dst = dst[:len(dst)+headerBytes+len(body)]
+		s.carrier.swapOut(dst)
+		_, _ = s.tls.Write(data)
+		dst = s.carrier.swapOut(nil)
+		n += len(data)
 	}
 	return dst, parts, n
 }
 
-// Room returns the part of buffer into which the next bytes have to be received. HasMore has to be false. The buffer has
-// RecordRoom or more, and is the stream's from now on.
+// Room returns the memory into which the next bytes have to be received. HasMore has to be false. The buffer belongs to the
+// stream from now on.
 func (s *Stream) Room(buffer []byte) []byte {
-	s.records = buffer[:copy(buffer, s.records)]
-	return buffer[len(s.records):]
+	s.carrier.in = buffer[:0]
+	return buffer
 }
 
-// Received says that Room has got n bytes.
-func (s *Stream) Received(n int) { s.records = s.records[:len(s.records)+n] }
+// Received says that n bytes have arrived in the memory that Room has returned.
+func (s *Stream) Received(n int) {
+	s.carrier.in = s.carrier.in[:n]
+	s.hasAhead = s.read(s.ahead[:]) > 0
+}
 
-// Decrypt fills b with what has passed its check, as far as the records that were received go. It may use all of b.
-func (s *Stream) Decrypt(b []byte) (n int) {
-	for n < len(b) && s.HasMore() {
-		if len(s.plain) > 0 {
-			copied := copy(b[n:], s.plain)
-			s.plain, n = s.plain[copied:], n+copied
-			continue
-		}
-		size := s.firstBytes()
-		header, body := s.records[:headerBytes], s.records[headerBytes:size]
-		if s.records = s.records[size:]; len(b)-n >= len(body) {
-			n += len(s.open(b[n:n], header, body))
-		} else {
-			s.plain = s.open(body[:0], header, body)
+// Decrypt fills b with authenticated data, as far as complete records have been received, and returns the number of bytes.
+func (s *Stream) Decrypt(b []byte) int {
+	if !s.hasAhead || len(b) == 0 {
+		return 0
+	}
+	b[0] = s.ahead[0]
+	n := 1 + s.read(b[1:])
+	s.hasAhead = n == len(b) && s.read(s.ahead[:]) > 0
+	return n
+}
+
+// read reads from crypto/tls until b is full, the received bytes are used up, or the stream fails.
+func (s *Stream) read(b []byte) (n int) {
+	for n < len(b) && s.failure == nil {
+		more, err := s.tls.Read(b[n:])
+		n += more
+		switch {
+		case err != nil && err != errWouldBlock:
+			s.failure = explain(err)
+		case s.carrier.hasRefused.Load(): // crypto/tls would go on reading, but never write again.
+			s.failure = errCannotAnswer
+		case err == errWouldBlock:
+			return n
 		}
 	}
 	return n
 }
 
-// firstBytes returns the size of the first record, or 0 unless all of it is there.
-func (s *Stream) firstBytes() int {
-	if len(s.records) < headerBytes {
-		return 0
+// explain says whether the peer or the network has caused an error of crypto/tls.
+func explain(err error) error {
+	if err == io.EOF {
+		return err
 	}
-	switch size := headerBytes + int(binary.BigEndian.Uint16(s.records[3:])); {
-	case s.records[0] != typeData || size > RecordRoom:
-		s.fail(changed(errors.New("they are no record of TLS 1.3")))
-	case size <= len(s.records):
-		return size
+	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "remote error" {
+		return fmt.Errorf("the peer has sent a TLS alert: %w", op.Err)
 	}
-	return 0
+	return fmt.Errorf("encrypted data were changed on their way: %w", err)
 }
 
-// open decrypts a record into dst, and returns its data (5.2).
-func (s *Stream) open(dst, header, body []byte) []byte {
-	inner, err := s.receive.AEAD.Open(dst, s.receive.nextNonce(), body, header)
-	for len(inner) > 0 && inner[len(inner)-1] == 0 { // That is padding.
-		inner = inner[:len(inner)-1]
-	}
-	switch last := len(inner) - 1; {
-	case err != nil:
-		s.fail(changed(err))
-	case last >= 0 && last <= recordBytes && inner[last] == typeData:
-		return inner[:last]
-	case last == 2 && inner[last] == typeAlert && inner[1] == 0: // close_notify
-		s.fail(io.EOF)
-	case last == 2 && inner[last] == typeAlert:
-		s.fail(fmt.Errorf("the peer has sent alert %d of TLS", inner[1]))
-	default:
-		s.fail(errors.New("the peer has sent a record of TLS without data, such as a change of keys"))
-	}
-	return nil
-}
+// HasMore reports whether Decrypt has data without further bytes being received.
+func (s *Stream) HasMore() bool { return s.hasAhead }
 
-func changed(err error) error { return fmt.Errorf("encrypted data were changed on their way: %w", err) }
-
-func (s *Stream) fail(err error) { s.failure, s.records = err, nil }
-
-// HasMore reports whether Decrypt has work without further bytes.
-func (s *Stream) HasMore() bool { return len(s.plain) > 0 || s.firstBytes() > 0 }
-
-// Failure says why no bytes follow those that Decrypt has given: io.EOF if the peer has said so. It is nil while the stream
-// goes on.
+// Failure says why no bytes follow those that Decrypt has returned. It is io.EOF if the peer has sent close_notify, and nil
+// while the stream goes on.
 func (s *Stream) Failure() error {
-	if len(s.plain) > 0 {
+	if s.hasAhead {
 		return nil
 	}
 	return s.failure
