@@ -78,10 +78,10 @@ type Step string
 
 // The steps come in this order.
 const (
-	Checking   Step = "checking the folder"
+	Checking   Step = "checking the destination"
 	Copying    Step = "copying"
 	CatchingUp Step = "copying what has changed meanwhile"
-	Pruning    Step = "reading back and pruning"
+	Pruning    Step = "verifying and pruning"
 
 	// Waiting may come at any time, and from any goroutine. It has no total, and only says that restic is making progress.
 	Waiting Step = "waiting for restic"
@@ -195,7 +195,7 @@ func (o *Options) run(ctx context.Context, w writer, known string, r *Result) er
 	left, err := w.Prune(ctx, o.progressOf(Pruning))
 	switch {
 	case err != nil:
-		return fmt.Errorf("the state %s is stored, but could not be read back, or earlier ones could not be removed: %w", r.Name, err)
+		return fmt.Errorf("the backup %s is stored, but could not be verified, or earlier ones could not be removed: %w", r.Name, err)
 	case left.Damage != "":
 		return metDamage{fmt.Errorf("%w: %s: %s. Check the disk of the folder", ErrDamaged, r.Name, left.Damage)}
 	}

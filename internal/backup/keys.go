@@ -31,7 +31,7 @@ func parseRestic(location string) (_ Place, err error) {
 	case location == "" || len(location) > 400 || !utf8.ValidString(location) || strings.ContainsFunc(location, unicode.IsControl):
 		return Place{}, errors.New("that is no name of a repository. Write it like restic:/var/backups/r0 or restic:s3:https://s3.example.org/bucket/r0")
 	case resticPassword().MatchString(location):
-		return Place{}, errors.New("the name of the repository has a password, which logs and states would show. Give that in --env-file, as RESTIC_REST_PASSWORD")
+		return Place{}, errors.New("the name of the repository has a password, which logs and backups would show. Give that in --env-file, as RESTIC_REST_PASSWORD")
 	case !resticScheme().MatchString(location):
 		location, err = filepath.Abs(location)
 	}
@@ -42,7 +42,7 @@ func parseRestic(location string) (_ Place, err error) {
 // is taken from a resource of this node that has the same repository.
 func (p Place) WithKeys(passwordFile, envFile string) (_ Place, err error) {
 	if p.Restic == "" && passwordFile+envFile != "" {
-		return p, errors.New("only a place that begins with restic: has a password and keys. Leave out --password-file and --env-file, and know that a folder is not encrypted")
+		return p, errors.New("only a destination that begins with restic: has a password and keys. Leave out --password-file and --env-file, and know that a folder is not encrypted")
 	} else if p.Restic == "" {
 		return p, nil
 	}

@@ -154,7 +154,7 @@ func (j *job) checkAllSaved(saved savedBlocks) error {
 		return fmt.Errorf("the Primary %s has no files %s/%d.*.blocks. --list-saved shows what a node has saved", self, j.view.dir(), id)
 	}
 	if saved.damage == nil && j.s.Saved.ID == id && saved.records < j.s.Saved.Blocks {
-		return fmt.Errorf("the repair has overwritten %d blocks, and the files %s/%d.*.blocks on %s have only %d. Put whole copies of all its files there, if you have them",
+		return fmt.Errorf("the repair has overwritten %d blocks, and the files %s/%d.*.blocks on %s have only %d. Put intact copies of all its files there, if you have them",
 			j.s.Saved.Blocks, j.view.dir(), id, self, saved.records)
 	}
 	return saved.damage

@@ -61,9 +61,9 @@ func (b *faultBook) load() {
 	err := b.home.Use(kept.DiskFaults, func(path string) error { return stored.Kind{}.Read(path, &file) })
 	if stored.IsRefused(err) {
 		b.log.Warn().EmbedObject(logbook.Finding.About(logbook.DamagedFile).Then("Nothing has to be done.")).Err(err).
-			Msg("the counts of the mended blocks begin anew")
+			Msg("the counts of the repaired blocks begin anew")
 	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		b.log.Info().Err(err).Msg("the counts of the mended blocks cannot be read, and begin anew")
+		b.log.Info().Err(err).Msg("the counts of the repaired blocks cannot be read, and begin anew")
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -120,7 +120,7 @@ func (b *faultBook) write() {
 	b.writing = nil
 	b.mu.Unlock()
 	if err != nil {
-		b.log.Warn().Err(err).Msg("the counts of the mended blocks could not be stored, so a reboot sets them back")
+		b.log.Warn().Err(err).Msg("the counts of the repaired blocks could not be stored, so a reboot sets them back")
 	}
 }
 
@@ -158,7 +158,7 @@ func (k *Keeper) countMend(volume uint32, more Faults) {
 // CountFaults adds to the faults of our disk of a volume.
 func (k *Keeper) CountFaults(volume uint32, more Faults) {
 	if more.DamagedSums > 0 {
-		k.log.Warn().EmbedObject(logbook.Shown).Uint32("volume", volume).Uint64("blocks", more.DamagedSums).Msg("the disk has damaged some of its checksums, which are learnt again")
+		k.log.Warn().EmbedObject(logbook.Shown).Uint32("volume", volume).Uint64("blocks", more.DamagedSums).Msg("the disk has damaged some of its checksums, which are computed again")
 	}
 	view := k.res.View() // The disk may have been attached since the last step.
 	v, _ := view.volume(volume)

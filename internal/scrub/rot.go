@@ -109,7 +109,7 @@ func (k *Keeper) mend(ctx context.Context, volume uint32, copies mend.Volume, b 
 		if c.Node == k.lastView().Self {
 			k.takeMendNote(n)
 		} else if err := k.res.Send(ctx, c.Node, n); err != nil {
-			k.log.Debug().Err(err).Msg("a peer was not told that its block is mended")
+			k.log.Debug().Err(err).Msg("a peer was not told that its block is repaired")
 		}
 	}
 	return outcome, nil
@@ -158,7 +158,7 @@ func (k *Keeper) saveRotten(ctx context.Context, b scrubbed.Block) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if err != nil && !m.cannotSave && ctx.Err() == nil {
-		k.log.Error().Err(err).Msg("a block that fails its checksum is not mended, because it cannot be saved first")
+		k.log.Error().Err(err).Msg("a block that fails its checksum is not repaired, because it cannot be saved first")
 	}
 	m.cannotSave = err != nil
 	return err

@@ -18,7 +18,7 @@ import (
 // These errors say that the disk could not read a block.
 var (
 	// ErrMended says that the block has since been written again from another copy. A new view can read it.
-	ErrMended = errors.New("the bad sector has been mended meanwhile, so repeat the command")
+	ErrMended = errors.New("the bad sector has been repaired meanwhile, so repeat the command")
 	// ErrUnreadable says that it could not be mended.
 	ErrUnreadable = errors.New("the disk has a bad sector")
 )

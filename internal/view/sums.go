@@ -16,9 +16,9 @@ import (
 // These errors say that a block has failed its checksum, and that the view could not get the right content.
 var (
 	// ErrRotten says that no disk in reach has the content.
-	ErrRotten = errors.New("does not fit its checksum")
+	ErrRotten = errors.New("does not match its checksum")
 	// ErrOverwritten says that the block has been written since the instant. A new view can read it.
-	ErrOverwritten = errors.New("did not fit its checksum, and has been overwritten since. Repeat the command")
+	ErrOverwritten = errors.New("did not match its checksum, and has been overwritten since. Repeat the command")
 )
 
 const blockSize = unit.BlockSize
@@ -49,7 +49,7 @@ func (k *keptRot) note(offset int64, sums protocol.Sums) error {
 		}
 	}
 	if len(k.sums) > mostKeptRot {
-		return errors.New("very many blocks of the disk do not fit their checksums. Use another node")
+		return errors.New("very many blocks of the disk do not match their checksums. Use another node")
 	}
 	return nil
 }

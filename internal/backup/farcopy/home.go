@@ -17,7 +17,7 @@ import (
 // HomeDir has the homes.
 var HomeDir = kept.Place.Folder(folders.VarLib)
 
-var homeFile = stored.Kind{IsIndented: true, IsPrivate: true, Next: "Remove it, and name the place again with 'urbdadm snapshot --to' or 'urbdadm backup --every'"}
+var homeFile = stored.Kind{IsIndented: true, IsPrivate: true, Next: "Remove it, and name the destination again with 'urbdadm snapshot --to' or 'urbdadm backup --every'"}
 
 // A Home is the place for which the name of a resource stands.
 type Home struct {

@@ -12,7 +12,7 @@ import (
 // This file has health's side of the inventory, in which package restic remembers the states of a resource's repositories.
 
 // InventoryKind is that of an InventoryFile.
-var InventoryKind = stored.Kind{Next: "Remove it. The next look at the repository writes it again"}
+var InventoryKind = stored.Kind{Next: "Remove it. The next listing of the repository writes it again"}
 
 // An InventoryFile has an inventory for each place. The type of that has Findings.
 type InventoryFile[Inventory any] struct {

@@ -42,7 +42,7 @@ var (
 	stateName = pattern.Lazy(`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{6}Z-[0-9]+$`)
 )
 
-var catalogKind = stored.Kind{Limit: MaxCatalog, Next: "Nothing was removed. 'urbdadm backup --repair RESOURCE FOLDER' makes that file again from the states"}
+var catalogKind = stored.Kind{Limit: MaxCatalog, Next: "Nothing was removed. 'urbdadm backup --repair RESOURCE FOLDER' makes that file again from the backups"}
 
 // spareName returns a name for something that is written first and then renamed, or renamed first and then removed. No name is
 // used twice, because NFS may keep an earlier one, and because a sender that has lost the folder may still know it.
@@ -236,7 +236,7 @@ func (c *catalog) check() error {
 			return err
 		}
 		if i > 0 && c.States[i].Number <= c.States[i-1].Number {
-			return fmt.Errorf("the state %d is out of order", c.States[i].Number)
+			return fmt.Errorf("the backup %d is out of order", c.States[i].Number)
 		}
 	}
 	return c.Keep.Check()
@@ -256,7 +256,7 @@ func (c *catalog) write(dir *confined.Dir) error {
 	}
 	text, err := catalogKind.Encode(c)
 	if err != nil {
-		return fmt.Errorf("%s: %w. Keep fewer states", catalogFile, err)
+		return fmt.Errorf("%s: %w. Keep fewer backups", catalogFile, err)
 	}
 	next := nextCatalog + "." + rand.Text()
 	if err := withReserve(dir, func() error { return writeNew(dir, next, text) }); err != nil {

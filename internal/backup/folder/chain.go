@@ -152,5 +152,5 @@ func (p *piece) read(data []byte, hashes []block.Hash) error {
 
 // misfit is the error for a block of the piece that has rotted.
 func (p *piece) misfit(number int64) error {
-	return damaged("the block at byte %d, which is in %s, does not fit its hash", number*block.Size, imagePath(p.layer.Name))
+	return damaged("the block at byte %d, which is in %s, does not match its hash", number*block.Size, imagePath(p.layer.Name))
 }

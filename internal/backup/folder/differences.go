@@ -73,7 +73,7 @@ func (r *Reader) DifferencesTo(ctx context.Context, volume int, base string, fou
 	defer other.Close()
 	ours, theirs := r.state.Volume(volume), other.state.Volume(volume)
 	if ours == nil || theirs == nil {
-		return fmt.Errorf("the states %s and %s do not both have volume %d", base, r.state.Name(), volume)
+		return fmt.Errorf("the backups %s and %s do not both have volume %d", base, r.state.Name(), volume)
 	}
 	var chains [2]chain
 	err = whileUnsettled(r.dir, func(*catalog) (err error) {

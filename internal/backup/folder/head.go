@@ -24,7 +24,7 @@ func headOf(v *model.Volume) qcow2.Header {
 
 const recordFile = "state.json"
 
-var recordKind = stored.Kind{Limit: 1 << 20, Next: "The volumes of that state do not depend on it"}
+var recordKind = stored.Kind{Limit: 1 << 20, Next: "The volumes of that backup do not depend on it"}
 
 // A record lies beside the heads. It has the state's attachments, and what is needed to make the catalog again.
 type record struct {
@@ -52,7 +52,7 @@ func readAttachments(dir *confined.Dir, s *model.State) (map[string][]byte, erro
 	case err != nil:
 		return nil, asDamage(path, err)
 	case r.State.Name() != s.Name():
-		return nil, damaged("%s is that of another state", path)
+		return nil, damaged("%s is that of another backup", path)
 	}
 	return r.Attachments, nil
 }
@@ -104,7 +104,7 @@ func (h heads) close() {
 	}
 }
 
-var errInUse = errors.New("the state is in use")
+var errInUse = errors.New("the backup is in use")
 
 // lockHeads checks that the heads of a state are unchanged, and locks them. A state is removed only under exclusive locks.
 func lockHeads(dir *confined.Dir, s *model.State, isExclusive bool) (h heads, err error) {

@@ -127,7 +127,7 @@ func chooseIn(dir *confined.Dir, word string) (model.State, error) {
 // them sees the other.
 func hold(dir *confined.Dir, s model.State, holder string) error {
 	if !holderName().MatchString(holder) {
-		return fmt.Errorf("%.64q cannot hold a state: a name has up to 128 letters, digits and signs of _.@-", holder)
+		return fmt.Errorf("%.64q cannot pin a backup: a name has up to 128 letters, digits and signs of _.@-", holder)
 	}
 	err := makeNote(dir, holdName(&s, holder))
 	if err == nil {

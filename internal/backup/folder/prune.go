@@ -126,7 +126,7 @@ func (c *catalog) checkAgainst(dir *confined.Dir) error {
 			}
 		}
 		if leftOver > 1 {
-			return refuseCatalog(fmt.Errorf("its rule, %v, does not fit its states", c.Keep))
+			return refuseCatalog(fmt.Errorf("its retention policy, %v, does not match its backups", c.Keep))
 		}
 		for _, v := range s.Volumes {
 			path := headPath(dirOf(dir, &s), &v)

@@ -73,7 +73,7 @@ func (r *Reader) Extent(ctx context.Context, volume int, run block.Run) (part bl
 func (r *Reader) withChain(ctx context.Context, volume int, run block.Run, do func(chain) error) error {
 	v := r.state.Volume(volume)
 	if v == nil || run.First < 0 || run.Count <= 0 || run.Count > block.Count(v.Size)-run.First {
-		return fmt.Errorf("the state %s has no such blocks of volume %d", r.state.Name(), volume)
+		return fmt.Errorf("the backup %s has no such blocks of volume %d", r.state.Name(), volume)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -56,7 +56,7 @@ func NewReader(dir *confined.Dir, word string) (*Reader, error) {
 			return err
 		}
 		if r.heads, err = lockHeads(dir, &r.state, false); errors.Is(err, errInUse) {
-			return fmt.Errorf("the state %s is being removed: choose another one", r.state.Name())
+			return fmt.Errorf("the backup %s is being removed: choose another one", r.state.Name())
 		} else if err != nil {
 			return err
 		}
@@ -136,7 +136,7 @@ func (r *Reader) Check(ctx context.Context, progress model.Progress) error {
 func (r *Reader) Read(ctx context.Context, volume int, take func(*block.Batch) error) error {
 	v := r.state.Volume(volume)
 	if v == nil {
-		return fmt.Errorf("the state %s has no volume %d: 'urbdadm backup --list' shows the volumes", r.state.Name(), volume)
+		return fmt.Errorf("the backup %s has no volume %d: 'urbdadm backup --list' shows the volumes", r.state.Name(), volume)
 	}
 	g := &gatherer{pile: pile{room: make([]byte, block.PerBatch*block.Size)}, take: func(b *block.Batch) error { return errors.Join(take(b), ctx.Err()) }}
 	err := r.gather(g, v)
@@ -157,7 +157,7 @@ func (r *Reader) Read(ctx context.Context, volume int, take func(*block.Batch) e
 func (r *Reader) unlessRemoved(err error) error {
 	if errors.Is(err, model.ErrDamaged) || isGone(err) {
 		if c, failed := readCatalog(r.dir); failed == nil && c.state(r.state.Number) == nil {
-			return fmt.Errorf("the state %s has been removed while it was read, because this share passes no locks on. Keep a state with 'urbdadm backup --pin' first", r.state.Name())
+			return fmt.Errorf("the backup %s has been removed while it was read, because this share passes no locks on. Pin a backup with 'urbdadm backup --pin' first", r.state.Name())
 		}
 	}
 	return err

@@ -39,7 +39,7 @@ func repair(dir *confined.Dir, resource string) error {
 		}
 	}
 	if err == nil {
-		return errors.New(catalogFile + " is whole, and needs no repair. Damaged blocks are healed by the next backup")
+		return errors.New(catalogFile + " is intact, and needs no repair. The next backup replaces corrupt blocks")
 	} else if !errors.Is(err, model.ErrDamaged) && !errors.Is(err, model.ErrNoCatalog) {
 		return err
 	}
@@ -48,7 +48,7 @@ func repair(dir *confined.Dir, resource string) error {
 		return err
 	}
 	if err := c.check(); err != nil {
-		return damaged("%v. Choose another folder for new backups; qemu-img reads the states of this one", err)
+		return damaged("%v. Choose another folder for new backups; qemu-img can read the backups in this one", err)
 	}
 	// The rule may have been another one, so it must not remove what is there.
 	kept := c.Keep.Kept(c.States)
@@ -109,7 +109,7 @@ func recordOf(dir *confined.Dir, name, resource string) (r record, _ error) {
 		return r, err
 	}
 	if !stateName().MatchString(name) {
-		return r, fmt.Errorf("nothing tells which state %q is. Give that folder its first name again, or move it elsewhere", name)
+		return r, fmt.Errorf("nothing tells which backup %q is. Give that folder its first name again, or move it elsewhere", name)
 	}
 	s := &r.State
 	s.Number, s.Resource = numberOf(name), resource

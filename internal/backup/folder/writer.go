@@ -144,7 +144,7 @@ func (w *Writer) step(do func() error) error {
 		_ = makeNote(w.dir, suspectName(newest)) // Without the note, the next backup meets the same damage and tries again.
 	}
 	if confined.IsFull(err) {
-		return fmt.Errorf("%w. Make room there, or keep fewer states: 'urbdadm backup --prune FOLDER' takes the options --keep-*", err)
+		return fmt.Errorf("%w. Make room there, or keep fewer backups: 'urbdadm backup --prune FOLDER' takes the options --keep-*", err)
 	}
 	return err
 }
@@ -200,10 +200,10 @@ func (w *Writer) Begin(ctx context.Context, q model.Request, progress model.Prog
 			}
 		}
 		if newest := c.newest(); newest != nil && newest.Damage != "" && !w.mustHeal && !q.Force {
-			return damaged("%s: %s. Find out what has written to the folder. The next backup stores a whole state again", newest.Name(), newest.Damage)
+			return damaged("%s: %s. Find out what has written to the folder. The next backup will be intact again", newest.Name(), newest.Damage)
 		}
 		if len(c.States) >= model.MaxStates {
-			return fmt.Errorf("the folder has %d states, because some are pinned, in use or have been written to. Unpin or remove those that you do not need", len(c.States))
+			return fmt.Errorf("the folder has %d backups, because some are pinned, in use or have been written to. Unpin or remove those that you do not need", len(c.States))
 		}
 		q.Volumes = slices.Clone(q.Volumes)
 		w.request, w.isUrgent = &q, q.IsUrgent

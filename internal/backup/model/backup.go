@@ -88,7 +88,7 @@ func (s *State) Volume(number int) *Volume {
 // Choose returns the state that has a name or a number, or that is the snapshot of that name. The empty word stands for the newest state.
 func Choose(states []State, word string) (State, error) {
 	if len(states) == 0 {
-		return State{}, fmt.Errorf("the folder has no whole state yet: run 'urbdadm backup' to its end")
+		return State{}, fmt.Errorf("there is no complete backup yet: run 'urbdadm backup' to its end")
 	}
 	if word == "" {
 		return states[len(states)-1], nil
@@ -98,7 +98,7 @@ func Choose(states []State, word string) (State, error) {
 			return s, nil
 		}
 	}
-	return State{}, fmt.Errorf("the folder has no state %.64q: 'urbdadm backup --list' shows the states", word)
+	return State{}, fmt.Errorf("there is no backup or snapshot %.64q: 'urbdadm backup --list' shows the backups", word)
 }
 
 // Check refuses a source that is past the limits.
@@ -109,7 +109,7 @@ func (s *Source) Check() error {
 		}
 	}
 	if year := s.Time.UTC().Year(); year < 1970 || year > 9999 {
-		return fmt.Errorf("a state cannot be of the year %d: set the clock", year)
+		return fmt.Errorf("a backup cannot be of the year %d: set the clock", year)
 	}
 	if len(s.Volumes) == 0 || len(s.Volumes) > MaxVolumes {
 		return fmt.Errorf("a backup takes from 1 to %d volumes, and the resource has %d", MaxVolumes, len(s.Volumes))
@@ -131,7 +131,7 @@ func (s *Source) Check() error {
 
 // follows returns nil if s may be stored as the state after newest.
 func (s *Source) follows(newest *State) error {
-	const wayOut = "Choose another folder, or add --force if this one is to take these data as its next state"
+	const wayOut = "Choose another folder, or add --force if this one is to take these data as its next backup"
 	isShared := false
 	for _, v := range s.Volumes {
 		stored := newest.Volume(v.Number)

@@ -6,8 +6,8 @@ import (
 
 // These are the refusals that a caller may want to tell apart.
 var (
-	ErrBusy     = errors.New("another sender has the folder")
-	ErrOlder    = errors.New("this node's data are older than the folder's newest state")
+	ErrBusy     = errors.New("another backup is using the destination")
+	ErrOlder    = errors.New("this node's data are older than the newest backup")
 	ErrForeign  = errors.New("the folder belongs to another volume")
 	ErrDamaged  = errors.New("the backup has been changed or damaged")
 	ErrVanished = errors.New("the folder of the earlier backups is not there. Mount its disk. If it is lost for good, add --anew to begin a new one")

@@ -48,7 +48,7 @@ func (s *State) isContinuedBy(volumes []Volume) (isShared bool) {
 func RefuseGivenUp(states []State, volumes []Volume) error {
 	for _, s := range states {
 		if s.IsGivenUp() && s.isContinuedBy(volumes) {
-			return fmt.Errorf("%w: the cluster has removed %s, and has gone on without the writes of its state %s, which this node has. "+
+			return fmt.Errorf("%w: the cluster has removed %s, and has gone on without the writes of its backup %s, which this node has. "+
 				"Run 'urbdadm destroy' on a removed node. If these data are to count after all, run 'urbdadm backup --unpin %d' with the folder", ErrForeign, s.Node, s.Name(), s.Number)
 		}
 	}

@@ -48,7 +48,7 @@ func (q *Request) CheckAttachments() error {
 		size += len(name) + len(content) + 16
 	}
 	if size > MaxAttachments {
-		return fmt.Errorf("a state takes %d KiB of files beside its volumes, and these have %d KiB", MaxAttachments>>10, size>>10)
+		return fmt.Errorf("a backup takes %d KiB of files beside its volumes, and these have %d KiB", MaxAttachments>>10, size>>10)
 	}
 	return nil
 }

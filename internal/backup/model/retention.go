@@ -47,7 +47,7 @@ func (k Keep) Check() error {
 	sum := 0
 	for _, n := range counts {
 		if sum += n; n < 0 || n > MaxKept || sum > MaxKept {
-			return fmt.Errorf("a folder keeps at most %d states: give numbers from 0 on whose sum is no larger", MaxKept)
+			return fmt.Errorf("a retention policy keeps at most %d backups: give numbers from 0 on whose sum is no larger", MaxKept)
 		}
 	}
 	return nil

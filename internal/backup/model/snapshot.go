@@ -46,12 +46,12 @@ func (s *State) Snapshots() (names []string) {
 func (l Listing) CheckNewSnapshot(name string) error {
 	const spare = 10 // It is for the states that are held by restores, or in use.
 	if s, err := Choose(l.States, name); err == nil {
-		return fmt.Errorf("the state %s has the name %s already. Choose another name, or delete that snapshot first", s.Name(), name)
+		return fmt.Errorf("the backup %s has the name %s already. Choose another name, or delete that snapshot first", s.Name(), name)
 	}
 	k := l.Keep
 	room := MaxStates - spare - (k.Last + k.Minutely + k.Hourly + k.Daily + k.Weekly + k.Monthly)
 	if held := slices.DeleteFunc(slices.Clone(l.States), func(s State) bool { return !s.IsHeld() }); len(held) >= room {
-		return fmt.Errorf("%d states are snapshots or pinned, and the rule leaves room for no more. Delete one first", len(held))
+		return fmt.Errorf("%d backups are snapshots or pinned, and the retention policy leaves room for no more. Delete one first", len(held))
 	}
 	return nil
 }

@@ -67,9 +67,9 @@ func beginningOf(nodes []*node, schedule *farcopy.Schedule) (b beginning) {
 		case s.Error != "" && !s.IsSending:
 			b.obstacles = append(b.obstacles, fmt.Sprintf("\n%s: %s", n.Host, s.Error))
 		case hasState && s.Error == "":
-			b.success = "the folder has a state of it"
+			b.success = "its first backup is stored"
 		case b.success == "" && s.IsCopying:
-			b.success = "its first state is on the way"
+			b.success = "its first backup is under way"
 		case s.IsUnfit:
 			b.obstacles = append(b.obstacles, fmt.Sprintf("\n%s: the resource is not up there, or has no good disks or no quorum", n.Host))
 		}

@@ -67,11 +67,11 @@ func checkIsBound(s *farcopy.Schedule, l *model.Listing) error {
 }
 
 func vanished(resource string, s *farcopy.Schedule) error {
-	return fmt.Errorf("the folder has vanished with all its states. Check that its disk is mounted. If it is lost, run this to begin a new one: %s --anew", s.Command(resource))
+	return fmt.Errorf("the folder has vanished with all its backups. Check that its disk is mounted. If it is lost, run this to begin a new one: %s --anew", s.Command(resource))
 }
 
 func replaced(resource string, s *farcopy.Schedule) error {
-	return fmt.Errorf("the folder is not the one that the schedule began with, and lacks the states of that one. Check that the right disk is mounted. To go on with this folder, run %s", s.Command(resource))
+	return fmt.Errorf("the folder is not the one that the schedule began with, and lacks the backups of that one. Check that the right disk is mounted. To go on with this folder, run %s", s.Command(resource))
 }
 
 func send(ctx context.Context, o backup.Options) (backup.Result, error) {

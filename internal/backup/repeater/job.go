@@ -109,7 +109,7 @@ func (j *Job) Set(want *farcopy.Schedule) error {
 	if err != nil {
 		return fmt.Errorf("%w\nThe nodes have the schedule and go on trying. Remove the cause and repeat the same command, or run 'urbdadm backup %s --every off'", err, j.Resource)
 	}
-	fmt.Fprintf(j.Out, "\nThe backup of %s is set up, and %s. 'urbdadm health %[1]s' shows the age of its newest state.\n", j.Resource, result)
+	fmt.Fprintf(j.Out, "\nThe repeated backup of %s is set up, and %s. 'urbdadm health %[1]s' shows the age of the newest backup.\n", j.Resource, result)
 	return nil
 }
 
@@ -129,7 +129,7 @@ func (j *Job) showPlan(want *farcopy.Schedule, rule string) {
 	if want.IsRestic {
 		fmt.Fprintf(j.Out, "All nodes keep the password and the keys in %s. Keep a copy elsewhere: A LOST PASSWORD IS A LOST BACKUP.\n"+
 			"restic stores about 1.5 MiB for each scattered write, so it suits a period of hours, and a folder one of seconds.\n"+
-			"Each day one of %d parts of the repository is read back, and it is pruned. A cloud may charge for that traffic.\n", farcopy.HomeDir, restic.Parts)
+			"Each day one of %d parts of the repository is verified, and it is pruned. A cloud may charge for that traffic.\n", farcopy.HomeDir, restic.Parts)
 	}
 	if isLocal(want) && len(j.senders()) > 1 {
 		fmt.Fprintf(j.Out, "Unless the nodes share %s, each of them keeps a backup of its own there.\n", want.Folder)
@@ -139,8 +139,8 @@ func (j *Job) showPlan(want *farcopy.Schedule, rule string) {
 	}
 	if i := slices.IndexFunc(j.senders(), (*node).takesFolderOver); i >= 0 {
 		old := j.senders()[i].Listing.States
-		fmt.Fprintf(j.Out, "%s TAKES OVER %s from the site of %s, because it has started anew from the newest state there. "+
-			"The old states stay as the rule says. If that site still runs, the folder refuses its backups from now on.\n", j.Resource, want.Folder, old[len(old)-1].Node)
+		fmt.Fprintf(j.Out, "%s TAKES OVER %s from the site of %s, because it has started anew from the newest backup there. "+
+			"The old backups stay as long as the retention policy keeps them. If that site still runs, the folder refuses its backups from now on.\n", j.Resource, want.Folder, old[len(old)-1].Node)
 	}
 	fmt.Fprint(j.Out, rule)
 }
@@ -195,7 +195,7 @@ func (j *Job) Remove() error {
 	fmt.Fprintf(j.Out, "Plan to end the repeated backup of %s:\n", j.Resource)
 	for _, n := range j.nodes {
 		if n.Schedule != nil {
-			fmt.Fprintf(j.Out, "\n%s\n  End the backup %s. Its states stay.\n", n.Host, describe(n.Schedule))
+			fmt.Fprintf(j.Out, "\n%s\n  End the backup %s. The stored backups stay.\n", n.Host, describe(n.Schedule))
 			fmt.Fprintf(j.Out, "  Stop and disable %s, and remove %s.\n", farcopy.Unit(j.Resource), farcopy.Path(j.Resource))
 		}
 	}

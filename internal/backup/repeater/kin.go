@@ -94,7 +94,7 @@ func (k *kin) claims(s *model.State) error {
 	}
 	isOfMember := slices.ContainsFunc(k.nodes, func(node string) bool { return isSameHost(node, s.Node) })
 	if isRefuted || !isRelated && !isOfMember {
-		return fmt.Errorf("%w: %s has sent its state %s, which is not of this cluster's data. Choose another folder", backup.ErrForeign, s.Node, s.Name())
+		return fmt.Errorf("%w: %s has sent its backup %s, which is not of this cluster's data. Choose another folder", backup.ErrForeign, s.Node, s.Name())
 	}
 	return nil
 }

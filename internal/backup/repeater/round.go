@@ -87,11 +87,11 @@ func (r *runner) finishRound() {
 		r.restsUntil = now.Add(shortestPause)
 	case !last.isBackup:
 		if last.err != nil { // The next look shows any damage, and whether the folder can be reached.
-			r.log.Warn().Err(last.err).Msg("the stored states could not be read back")
+			r.log.Warn().Err(last.err).Msg("the stored backups could not be verified")
 		}
 	case last.result.IsNew:
 		r.log.Info().Str("state", last.result.Name).Bool("read_all", last.result.HasReadAll).Int64("changed_bytes", last.result.Changed).
-			Int64("sent_bytes", last.result.Sent).Bool("healed", last.result.Healed).Msg("a state is stored")
+			Int64("sent_bytes", last.result.Sent).Bool("healed", last.result.Healed).Msg("a backup is stored")
 		if last.result.Warning != "" {
 			r.log.Warn().Msg(last.result.Warning)
 		}

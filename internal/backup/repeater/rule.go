@@ -56,7 +56,7 @@ func (j *Job) chooseRule(want *farcopy.Schedule) (*farcopy.Schedule, *model.Keep
 func (j *Job) describeRule(k *model.Keep) string {
 	var text strings.Builder
 	if k != nil {
-		text.WriteString("States are kept by the rule " + k.String() + ".\n")
+		text.WriteString("The retention policy is " + k.String() + ".\n")
 	}
 	isShown := map[string]bool{}
 	for _, n := range j.senders() {
@@ -66,9 +66,9 @@ func (j *Job) describeRule(k *model.Keep) string {
 		}
 		isShown[l.ID] = true
 		if k == nil {
-			text.WriteString("States are kept by the folder's rule, " + l.Keep.String() + ".\n")
+			text.WriteString("The folder keeps its retention policy, " + l.Keep.String() + ".\n")
 		} else if removed := l.Removes(*k, time.Now()); len(removed) > 0 {
-			text.WriteString("The folder that " + n.Host + " sees has the rule " + l.Keep.String() + ". The change REMOVES these states for good:\n")
+			text.WriteString("The folder that " + n.Host + " sees has the retention policy " + l.Keep.String() + ". The change REMOVES these backups for good:\n")
 			for i := range removed {
 				text.WriteString("  " + removed[i].Name() + "\n")
 			}

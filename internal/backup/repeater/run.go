@@ -195,7 +195,7 @@ func (r *runner) giveUpNewest(ctx context.Context, resource *control.Resource) {
 	s := r.seen.ahead
 	_, r.lookErr = within(ctx, r.isLooking, func(ctx context.Context) (model.Listing, error) { return model.Listing{}, r.giveUp(ctx, s.Name()) })
 	if r.lookErr == nil {
-		r.log.Warn().Str("state", s.Name()).Str("sender", s.Node).Msg("a state of a removed node has writes that the cluster lacks: it stays for good, and the backup goes on")
+		r.log.Warn().Str("state", s.Name()).Str("sender", s.Node).Msg("a backup of a removed node has writes that the cluster lacks: it stays pinned, and the schedule goes on")
 		r.sendErr, r.turn.failures, r.restsUntil = nil, 0, time.Time{}
 		r.look(ctx, resource)
 	}

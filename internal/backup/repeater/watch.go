@@ -91,13 +91,13 @@ func (w *watch) see(l *model.Listing, began time.Time, now moment) (s sight) {
 		}
 	}
 	if l.IsInDoubt {
-		s.fault = errors.New("the repository is in doubt, because a check has failed. Run 'urbdadm backup RESOURCE --repair'")
+		s.fault = errors.New("the repository needs a repair, because a check has found corruption. Run 'urbdadm backup RESOURCE --repair'")
 	} else if newest.Damage != "" {
-		s.isOwed, s.fault = true, fmt.Errorf("its newest state cannot be restored: %s. Wait for the next backup, which heals that", newest.Damage)
+		s.isOwed, s.fault = true, fmt.Errorf("its newest backup cannot be restored: %s. Wait for the next backup, which will be intact", newest.Damage)
 	}
 	// The folder cannot tell of its files while a sender has it.
 	if w.isTouched = l.IsTouched || w.isTouched && l.IsBusy && isSameNewest; w.isTouched {
-		s.fault = errors.New("files of its newest state are missing or have been changed. Wait for the next backup, which reads them and heals")
+		s.fault = errors.New("files of its newest backup are missing or have been changed. Wait for the next backup, which verifies them and replaces what is corrupt")
 		return s
 	}
 	whole := l.LastWhole()
@@ -109,7 +109,7 @@ func (w *watch) see(l *model.Listing, began time.Time, now moment) (s sight) {
 		maps.DeleteFunc(w.notBegun, func(number int64, _ time.Time) bool { return number < whole.Number })
 	}
 	if w.taken.IsZero() {
-		s.fault = errors.Join(s.fault, fmt.Errorf("its state %s is dated in the future, so its age is not known. Check the clocks here and on %s", whole.Name(), whole.Node))
+		s.fault = errors.Join(s.fault, fmt.Errorf("its backup %s is dated in the future, so its age is not known. Check the clocks here and on %s", whole.Name(), whole.Node))
 		return s
 	}
 	s.state, s.newest = w.state, w.taken

@@ -38,7 +38,7 @@ func findFusermount() (string, error) {
 func (r *Repository) mountData(ctx context.Context, s *state) (_ *mount, err error) {
 	fusermount, err := findFusermount()
 	if err != nil {
-		return nil, errors.New("restic needs the program fusermount to read a state. Install the package fuse3")
+		return nil, errors.New("restic needs the program fusermount to read a backup. Install the package fuse3")
 	}
 	point, err := os.MkdirTemp("", "urbd-restic-")
 	if err != nil {
@@ -66,7 +66,7 @@ func (r *Repository) mountData(ctx context.Context, s *state) (_ *mount, err err
 		case <-time.After(20 * time.Millisecond):
 			if _, notYet := os.Stat(point + "/ids"); notYet == nil {
 				if fd, err = unix.Open(fmt.Sprintf("%s/ids/%.8s", point, s.data.ID), unix.O_PATH|unix.O_CLOEXEC, 0); err != nil {
-					err = fmt.Errorf("'restic mount' does not show the state %s: %w. It may have been removed just now", s.Name(), err)
+					err = fmt.Errorf("'restic mount' does not show the backup %s: %w. It may have been removed just now", s.Name(), err)
 				}
 			}
 		}

@@ -393,7 +393,7 @@ func (r *Repository) protectNotes(ctx context.Context, c *catalog) error {
 // warnings returns what a user should know beside the states.
 func (c *catalog) warnings() (texts []string) {
 	if len(c.vanished) > 0 {
-		texts = append(texts, fmt.Sprintf("These states have vanished, and urbd has not removed them: %s. '%s' accepts the loss", strings.Join(c.vanished, ", "), RepairCommand))
+		texts = append(texts, fmt.Sprintf("These backups have vanished, and urbd has not removed them: %s. '%s' accepts the loss", strings.Join(c.vanished, ", "), RepairCommand))
 	}
 	if err := c.unreadableError(); err != nil {
 		texts = append(texts, err.Error())

@@ -57,7 +57,7 @@ func (w *Writer) checkUnpruned(ctx context.Context) error {
 		err = r.check(ctx, c)
 	}
 	if err != nil {
-		return fmt.Errorf("the repository has lost data while the new state was stored: %w", err)
+		return fmt.Errorf("the repository has lost data while the new backup was stored: %w", err)
 	}
-	return errors.New("the repository was pruned while this backup stood still, so the new state is not kept. Repeat the command")
+	return errors.New("the repository was pruned while this backup stood still, so the new backup is not kept. Repeat the command")
 }

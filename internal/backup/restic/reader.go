@@ -158,7 +158,7 @@ func (r *Reader) piece(ctx context.Context, id pieceID, next []int64) (_ []byte,
 		r.fetches, f.digest = []*fetch{f}, sha256.Sum256(f.data)
 	}
 	if f.digest != id.volume.entries[id.index].digest {
-		return nil, fmt.Errorf("%w: %s of %s does not fit its hash", model.ErrDamaged, path, r.state.Name())
+		return nil, fmt.Errorf("%w: %s of %s does not match its hash", model.ErrDamaged, path, r.state.Name())
 	}
 	r.isWhole[id] = true
 	return f.data, nil
@@ -168,7 +168,7 @@ func (r *Reader) volume(number int) (*pieces, error) {
 	if p := r.table.volume(number); p != nil {
 		return p, nil
 	}
-	return nil, fmt.Errorf("the state %s has no volume %d: 'urbdadm backup --list' shows the volumes", r.state.Name(), number)
+	return nil, fmt.Errorf("the backup %s has no volume %d: 'urbdadm backup --list' shows the volumes", r.state.Name(), number)
 }
 
 func (r *Reader) Check(ctx context.Context, progress model.Progress) error {
@@ -274,7 +274,7 @@ func blockOf(data []byte, number int64) []byte {
 func (r *Reader) Extent(_ context.Context, volume int, run block.Run) (block.Run, error) {
 	p, err := r.volume(volume)
 	if err != nil || run.First < 0 || run.Count <= 0 || run.End() > block.Count(p.Size) {
-		return run, errors.Join(err, fmt.Errorf("the state %s has no such blocks of volume %d", r.state.Name(), volume))
+		return run, errors.Join(err, fmt.Errorf("the backup %s has no such blocks of volume %d", r.state.Name(), volume))
 	}
 	perPiece := p.PieceSize / block.Size
 	index := run.First / perPiece

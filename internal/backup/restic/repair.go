@@ -44,7 +44,7 @@ func (r *Repository) repair(ctx context.Context, c *catalog) error {
 		return err
 	}
 	if len(c.vanished) > 0 {
-		r.say("These states have vanished, and are no longer expected: %s.", strings.Join(c.vanished, ", "))
+		r.say("These backups have vanished, and are no longer expected: %s.", strings.Join(c.vanished, ", "))
 	}
 	r.Memory.dropDamage(c)
 	fresh, err := r.readCatalog(ctx)
@@ -96,14 +96,14 @@ func (r *Repository) salvage(ctx context.Context, c *catalog, found error) error
 				ids = append(ids, fmt.Sprintf("%.8s", id))
 			}
 		}
-		return fmt.Errorf("%w: %s. That costs %s, which are %d of %d states. The volume may still have the lost data: "+
+		return fmt.Errorf("%w: %s. That costs %s, which are %d of %d backups. The volume may still have the lost data: "+
 			"run 'restic repair packs' on the corrupt packs, which needs restic 0.17, make a backup with --force, and run '%s' again. "+
-			"Good copies of the files help too. Only if neither does, give the lost states up with 'restic forget %s', and repair again",
+			"Good copies of the files help too. Only if neither does, give the lost backups up with 'restic forget %s', and repair again",
 			model.ErrDamaged, c.damage, prose.List(names, "and"), len(names), len(c.states), RepairCommand, strings.Join(ids, " "))
 	}
 	err := r.removeUnusedDamage(ctx, c)
 	if err != nil {
-		return fmt.Errorf("%w: %s. No state needs what is damaged, but it could not be removed: %w", model.ErrDamaged, c.damage, err)
+		return fmt.Errorf("%w: %s. No backup needs what is damaged, but it could not be removed: %w", model.ErrDamaged, c.damage, err)
 	}
 	return nil
 }

@@ -93,7 +93,7 @@ func (c *catalog) unreadableError() error {
 	if more := len(c.unreadable) - named; more > 0 {
 		files = append(files, fmt.Sprint(more, " more"))
 	}
-	return fmt.Errorf("restic cannot read %s. A state may be missing for that reason, and none is removed until you put a good copy of each file into the store, or delete it there",
+	return fmt.Errorf("restic cannot read %s. A backup may be missing for that reason, and none is removed until you put a good copy of each file into the store, or delete it there",
 		prose.List(files, "and"))
 }
 

@@ -87,7 +87,7 @@ type table struct {
 	Attachments map[string][]byte `json:"attachments,omitempty"`
 }
 
-var tableKind = stored.Kind{Next: "Choose another state"}
+var tableKind = stored.Kind{Next: "Choose another backup"}
 
 // volume returns nil if there is no such volume. t may be nil.
 func (t *table) volume(number int) *pieces {
@@ -135,7 +135,7 @@ func (r *Repository) readTable(ctx context.Context, s *state) (*table, error) {
 	fits := func(p *pieces, v model.Volume) bool {
 		return p != nil && p.Number == v.Number && p.Size == v.Size && p.PieceSize > 0 && p.PieceSize%mib == 0 && p.PieceSize <= 1<<30
 	}
-	misfit := fmt.Errorf("%w: %w", model.ErrDamaged, tableKind.Refuse(name, errors.New("it does not fit the state")))
+	misfit := fmt.Errorf("%w: %w", model.ErrDamaged, tableKind.Refuse(name, errors.New("it does not fit the backup")))
 	if !slices.EqualFunc(t.Volumes, s.Volumes, fits) {
 		return nil, misfit
 	}
@@ -171,7 +171,7 @@ func (r *Repository) readFile(ctx context.Context, s *state, in snapshot, path s
 		case err != nil:
 			return nil, err
 		case c.state(s.key) == nil:
-			return nil, fmt.Errorf("the state %s has been removed while it was read. Keep a state with 'urbdadm backup --pin' first", s.Name())
+			return nil, fmt.Errorf("the backup %s has been removed while it was read. Pin a backup with 'urbdadm backup --pin' first", s.Name())
 		case isAgain:
 			return nil, fmt.Errorf("%w: %s of %s cannot be read: %w", model.ErrDamaged, path, s.Name(), failure)
 		}

@@ -107,7 +107,7 @@ func (r *Repository) hold(ctx context.Context, c *catalog, s *state, holder stri
 // pruning can lose data if the index names packs that are gone.
 func (r *Repository) tend(ctx context.Context, c *catalog, frees bool) (err error) {
 	if c.damage != "" {
-		return fmt.Errorf("nothing is removed while the repository is in doubt: %s. Run '%s'", c.damage, RepairCommand)
+		return fmt.Errorf("nothing is removed while the repository needs a repair: %s. Run '%s'", c.damage, RepairCommand)
 	}
 	isDue := c.isReadBackDue()
 	if frees {

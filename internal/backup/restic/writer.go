@@ -44,7 +44,7 @@ func (r *Repository) OpenWriter(ctx context.Context, known string) (*Writer, err
 	c, err := r.readCatalog(ctx)
 	switch {
 	case err == nil && c.ID == "" && !c.isNew(): // The settings are lost, and not the repository.
-		r.say("The repository has lost its settings. Its rule is now %v, until you give another one.", c.Keep)
+		r.say("The repository has lost its settings. Its retention policy is now %v, until you give another one.", c.Keep)
 		c, err = r.create(ctx, c, known)
 	case err == nil && c.ID != "", err != nil && !errors.Is(err, errMissing):
 	case known != "" && (c == nil || len(c.snapshots)+len(c.unreadable) == 0):
@@ -61,7 +61,7 @@ func (r *Repository) OpenWriter(ctx context.Context, known string) (*Writer, err
 type emptied struct{}
 
 func (emptied) Error() string {
-	return "the repository has snapshots, but none of the earlier states. 'restic forget' may have removed them. Add --anew to go on without them"
+	return "the repository has snapshots, but none of the earlier backups. 'restic forget' may have removed them. Add --anew to go on without them"
 }
 func (emptied) Unwrap() error { return model.ErrVanished }
 
@@ -94,7 +94,7 @@ func (w *Writer) Verify(context.Context, model.Progress) error { return nil }
 func (w *Writer) Begin(ctx context.Context, q model.Request, _ model.Progress) (err error) {
 	c := w.catalog
 	if w.request = q; c.damage != "" && !q.Force {
-		return fmt.Errorf("%w: %s. A new state would share the damaged data. Run '%s'", model.ErrDamaged, c.damage, RepairCommand)
+		return fmt.Errorf("%w: %s. A new backup would share the damaged data. Run '%s'", model.ErrDamaged, c.damage, RepairCommand)
 	}
 	// The catalog is from before the view. So a state that others overtake does not pass for newer than theirs.
 	if w.number = 1; c.newest() != nil {
@@ -370,7 +370,7 @@ func (w *Writer) Commit(ctx context.Context) (model.State, error) {
 		return s, err
 	}
 	if w.catalog.state(w.key) == nil {
-		return s, errors.New("the new state was forgotten while it was stored. Check the clocks of the nodes, and repeat the command")
+		return s, errors.New("the new backup was forgotten while it was stored. Check the clocks of the nodes, and repeat the command")
 	}
 	return s, nil
 }
@@ -393,11 +393,11 @@ func (w *Writer) Prune(ctx context.Context, _ model.Progress) (p model.Pruned, _
 	case errors.Is(err, model.ErrDamaged) && c.damage != "":
 		return p, err
 	case err != nil && !slices.Contains(warnings, err.Error()):
-		warnings = append(warnings, fmt.Sprintf("Earlier states were not removed or not read back: %v", err))
+		warnings = append(warnings, fmt.Sprintf("Earlier backups were not pruned or not verified: %v", err))
 	}
 	p.MayShareCorruption = c.damage != ""
 	if p.MayShareCorruption {
-		warnings = append(warnings, fmt.Sprintf("The new state may share the corrupt data, so do not rely on it until '%s' has succeeded", RepairCommand))
+		warnings = append(warnings, fmt.Sprintf("The new backup may share the corrupt data, so do not rely on it until '%s' has succeeded", RepairCommand))
 	}
 	p.Kept, p.Warning = len(c.states), strings.Join(warnings, ". ")
 	return p, nil

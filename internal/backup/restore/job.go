@@ -77,23 +77,23 @@ func (j *Job) Choose(ctx context.Context) (err error) {
 	}
 	if j.from, err = j.Place.Open(ctx, word, j.Stderr); err != nil {
 		if j.from = nil; goesOn {
-			return fmt.Errorf("%w.\nAn unfinished restore to %s has begun with that state, from %s. Name that folder, or choose another state with --state", err, j.Name, last.Folder)
+			return fmt.Errorf("%w.\nAn unfinished restore to %s has begun with that backup, from %s. Name that folder, or choose another backup with --state", err, j.Name, last.Folder)
 		}
 		return err
 	}
 	j.State = j.from.State()
 	if j.Volumes = j.State.Volumes; j.Volume != nil {
 		if j.State.Volume(*j.Volume) == nil {
-			return fmt.Errorf("the state %s has no volume %d: 'urbdadm backup --list' shows the volumes", j.State.Name(), *j.Volume)
+			return fmt.Errorf("the backup %s has no volume %d: 'urbdadm backup --list' shows the volumes", j.State.Name(), *j.Volume)
 		}
 		j.Volumes = []model.Volume{*j.State.Volume(*j.Volume)}
 	}
 	if left := j.leftOf(last); len(left) > 0 && last.State != j.State.Name() {
-		return fmt.Errorf("volume %d of %s has only a part of the state %s, and this command would not write it. Finish that restore first, or run 'urbdadm restore --give-up %[2]s'",
+		return fmt.Errorf("volume %d of %s has only a part of the backup %s, and this command would not write it. Finish that restore first, or run 'urbdadm restore --give-up %[2]s'",
 			left[0], j.Name, last.State)
 	}
 	if goesOn {
-		fmt.Fprintf(j.Stderr, "The restore of the state %s to %s has not ended, so this one takes the same state.\n", last.State, j.Name)
+		fmt.Fprintf(j.Stderr, "The restore of the backup %s to %s has not ended, so this one takes the same backup.\n", last.State, j.Name)
 	}
 	return nil
 }
@@ -110,7 +110,7 @@ func (j *Job) leftOf(last control.Restore) []int {
 
 // What names what the job writes.
 func (j *Job) What() string {
-	text := fmt.Sprintf("the state %s of %s", j.State.Name(), j.State.Resource)
+	text := fmt.Sprintf("the backup %s of %s", j.State.Name(), j.State.Resource)
 	if len(j.Volumes) < len(j.State.Volumes) {
 		return fmt.Sprintf("volume %d of %s", j.Volumes[0].Number, text)
 	}
@@ -206,7 +206,7 @@ func (j *Job) Write(ctx context.Context) error {
 	ctx, cancel := tidying(ctx)
 	defer cancel()
 	if err := j.To.Remember(ctx, left); err != nil {
-		return fmt.Errorf("the state is written, but the restore still counts as unfinished: %w", err)
+		return fmt.Errorf("the backup is written, but the restore still counts as unfinished: %w", err)
 	}
 	if !left.IsUnfinished() {
 		j.release(ctx, begun, before)
@@ -335,7 +335,7 @@ func (j *Job) withdraw(ctx context.Context, before, begun control.Restore, why e
 	switch isStillNeeded := before.IsUnfinished() && before.State == begun.State; {
 	case isStillNeeded || begun.Holder == "":
 	case isInterrupted:
-		j.warn("The folder keeps the state %s, so that you can repeat the command with --state %d. 'urbdadm backup --unpin %[2]d %s' ends that.", begun.State, j.State.Number, j.Place)
+		j.warn("The backup %s stays pinned, so that you can repeat the command with --state %d. 'urbdadm backup --unpin %[2]d %s' ends that.", begun.State, j.State.Number, j.Place)
 	default:
 		if err := j.Place.Release(ctx, begun.State, begun.Holder, j.Stderr); err != nil {
 			j.warnOfHold(begun, err)
@@ -360,7 +360,7 @@ func (j *Job) hold(ctx context.Context, before control.Restore) string {
 		holder = cmp.Or(before.Holder, holder)
 	}
 	if _, err := j.Place.Hold(ctx, j.State.Name(), holder, j.Stderr); err != nil && ctx.Err() == nil {
-		j.warn("The folder keeps the state only while this command runs, because the state could not be held: %v.", err)
+		j.warn("The backup is protected from pruning only while this command runs, because it could not be pinned: %v.", err)
 		return ""
 	}
 	return holder
@@ -424,19 +424,19 @@ func (j *Job) suspect(ctx context.Context, why error) {
 }
 
 func (j *Job) warnOfRest(begun control.Restore) {
-	next := fmt.Sprintf("Repeat the command, which goes on with the state %s, or run 'urbdadm restore --give-up %s'.", begun.State, j.Name)
+	next := fmt.Sprintf("Repeat the command, which goes on with the backup %s, or run 'urbdadm restore --give-up %s'.", begun.State, j.Name)
 	if j.Undo != "" {
 		next = fmt.Sprintf("Repeat the command, or bring the earlier data back with 'urbdadm rollback %s %s'.", j.Name, j.Undo)
 	}
 	if j.To.IsInPlace() {
-		j.warn("%s has only a part of the state. Do not use it before a restore has run to its end. %s", j.Name, next)
+		j.warn("%s has only a part of the backup. Do not use it before a restore has run to its end. %s", j.Name, next)
 	} else {
 		j.warn("%s is as it was. %s", j.Name, next)
 	}
 }
 
 func (j *Job) warnOfHold(r control.Restore, err error) {
-	j.warn("The folder may still hold the state: %v. 'urbdadm backup --unpin %s %s' on %s ends that.", err, r.State, r.Folder, r.Node)
+	j.warn("The backup may still be pinned: %v. 'urbdadm backup --unpin %s %s' on %s ends that.", err, r.State, r.Folder, r.Node)
 }
 
 func (j *Job) warn(format string, args ...any) {

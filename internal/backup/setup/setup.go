@@ -44,7 +44,7 @@ func Gather(conf *config.Resources, resource string) (map[string][]byte, error) 
 	room := model.MaxAttachments - 1024 // The folder also counts the names.
 	add := func(name string, text []byte, err error) {
 		if err == nil && len(text) > room {
-			err = fmt.Errorf("%s would have %d bytes, and a state has room for %d", name, len(text), room)
+			err = fmt.Errorf("%s would have %d bytes, and a backup has room for %d", name, len(text), room)
 		}
 		if problems = append(problems, err); err == nil {
 			files[name], room = text, room-len(text)

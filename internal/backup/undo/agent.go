@@ -166,7 +166,7 @@ func (a *agent) do(ctx context.Context, q *request, r *reply) (err error) {
 		// of a container. Nothing is frozen, so applications go on.
 		unix.Sync()
 	case q.Home == nil:
-		err = fmt.Errorf("the step %q has no place", q.Do)
+		err = fmt.Errorf("the step %q has no destination", q.Do)
 	case q.Do == stepRemember:
 		err = farcopy.WriteHome(q.Resource, q.Home)
 	case q.Do == stepList:
@@ -240,7 +240,7 @@ func (a *agent) store(ctx context.Context, q *request, place backup.Place) (back
 	for began := time.Now(); ; time.Sleep(answerPeriod) {
 		r, err := backup.Run(ctx, o)
 		if errors.Is(err, backup.ErrForeign) || errors.Is(err, model.ErrOlder) {
-			return r, fmt.Errorf("%w. Only a backup takes --force. If these data are to follow the states there, run 'urbdadm backup %s %s --force' on %s, and repeat the command",
+			return r, fmt.Errorf("%w. Only 'urbdadm backup' takes --force. If these data are to follow the backups there, run 'urbdadm backup %s %s --force' on %s, and repeat the command",
 				err, q.Resource, remote.Quote(place.String()), o.Node)
 		}
 		waited := time.Since(began)

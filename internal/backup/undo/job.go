@@ -117,7 +117,7 @@ func (j *Job) begin() error {
 		return fmt.Errorf("%s: %w", j.home.Place, backup.ErrVanished)
 	}
 	if newest := j.newest(); newest != nil && !backup.IsNameOf(j.Resource, newest.Resource) {
-		return fmt.Errorf("%s: %w: it has the resource %q. Choose another place", j.home.Place, backup.ErrForeign, newest.Resource)
+		return fmt.Errorf("%s: %w: it has the resource %q. Choose another destination", j.home.Place, backup.ErrForeign, newest.Resource)
 	}
 	return nil
 }
@@ -195,7 +195,7 @@ func (j *Job) findHome(near *node) (err error) {
 	case near.Unreadable != "":
 		err = fmt.Errorf("%s: %s", near.Host, near.Unreadable)
 	case j.home == nil:
-		err = fmt.Errorf("%s has no repeated backup, and no place for snapshots yet. Name one, as in 'urbdadm snapshot %[1]s NAME --to vault:/var/backups/%[1]s'", j.Resource)
+		err = fmt.Errorf("%s has no repeated backup, and no destination for snapshots yet. Name one, as in 'urbdadm snapshot %[1]s NAME --to vault:/var/backups/%[1]s'", j.Resource)
 	}
 	return err
 }

@@ -39,7 +39,7 @@ func (r *rollback) outcome(n *node, mayGoOn bool) string {
 	case n.Restore.IsUnfinished():
 		return fmt.Sprintf("The data may have been changed in part, so no node uses them.%s Repeat the command to finish the rollback", undo)
 	case n.Restore.Turn > before.Turn && n.Restore.State == r.state.Name():
-		return fmt.Sprintf("The data were changed.%s %s now has the state %s", undo, r.Resource, r.state.Name())
+		return fmt.Sprintf("The data were changed.%s %s now has the backup %s", undo, r.Resource, r.state.Name())
 	}
 	return "The data were not changed"
 }

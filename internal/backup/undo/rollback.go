@@ -91,7 +91,7 @@ func (r *rollback) plan(word string) (err error) {
 		return err
 	}
 	if r.state, err = model.Choose(r.listing.States, word); err != nil {
-		return fmt.Errorf("%s has no snapshot or state %.128q in %s. 'urbdadm snapshot %[1]s --list' shows the names", r.Resource, word, r.home.Place)
+		return fmt.Errorf("%s has no snapshot or backup %.128q in %s. 'urbdadm snapshot %[1]s --list' shows the names", r.Resource, word, r.home.Place)
 	}
 	primaries, err := r.primaries()
 	if err == nil {
@@ -132,7 +132,7 @@ func (r *rollback) show(word string) {
 		}
 		fmt.Fprintf(r.Out, "  Keep the present data as the snapshot %s.\n", r.undo)
 	}
-	fmt.Fprintf(r.Out, "  Write the blocks that differ, on %s and so on all nodes.\n", r.writer.Host)
+	fmt.Fprintf(r.Out, "  Write the blocks that differ, on %s, which replicates them to all nodes.\n", r.writer.Host)
 	switch {
 	case r.writer.Service == servicefile.Run:
 		fmt.Fprintln(r.Out, "  Start the service.")
@@ -160,7 +160,7 @@ func (r *rollback) replaceData() (err error) {
 	} else if err != nil {
 		return err
 	}
-	fmt.Fprintf(r.Out, "%s now has the state %s. %s had to be written.\n", r.Resource, r.state.Name(), prose.Bytes(uint64(done.Written)))
+	fmt.Fprintf(r.Out, "%s now has the backup %s. %s had to be written.\n", r.Resource, r.state.Name(), prose.Bytes(uint64(done.Written)))
 	if r.sender != nil {
 		from := ""
 		if r.Place != nil {
@@ -208,11 +208,11 @@ func (a *agent) choose(ctx context.Context, q *request, place backup.Place) (err
 	}
 	if !job.State.Time.Equal(q.Taken) {
 		job.Close()
-		return fmt.Errorf("%s stands for another state than the plan has shown. Repeat the command", q.Name)
+		return fmt.Errorf("%s stands for another backup than the plan has shown. Repeat the command", q.Name)
 	}
 	if len(a.resource.Lacks(job.Volumes)) > 0 {
 		job.Close()
-		return fmt.Errorf("%s is smaller than the state. Grow it, or use 'urbdadm restore'", q.Resource)
+		return fmt.Errorf("%s is smaller than the backup. Grow it, or use 'urbdadm restore'", q.Resource)
 	}
 	if err := job.Keep(ctx); err != nil {
 		job.Close()

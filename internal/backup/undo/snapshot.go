@@ -30,7 +30,7 @@ func (j *Job) Snapshot(name string) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(j.Out, "%s: the snapshot %s is the state %s in %s.\n%s has read %s, and stored %s.\n",
+	fmt.Fprintf(j.Out, "%s: the snapshot %s is stored as the backup %s in %s.\n%s has read %s, and stored %s.\n",
 		j.Resource, name, r.Stored.Name, j.home.Place, sender.Host, prose.Bytes(uint64(r.Stored.Read)), prose.Bytes(uint64(max(r.Stored.Changed, 0))))
 	if r.Stored.Warning != "" {
 		j.warn("%s.", r.Stored.Warning)
@@ -45,10 +45,10 @@ func (j *Job) planSnapshot(name string) (sender *node, primaries []*node, err er
 		return nil, nil, err
 	}
 	if scheduled := j.find(func(n *node) bool { return n.IsRepeated && n.Home != nil }); scheduled != nil && j.Place != nil && scheduled.Home.Place != j.Place.String() {
-		return nil, nil, fmt.Errorf("the snapshots of %s lie in the place of its repeated backup, %s. Leave out --to", j.Resource, scheduled.Home.Place)
+		return nil, nil, fmt.Errorf("the snapshots of %s are stored at the destination of its repeated backup, %s. Leave out --to", j.Resource, scheduled.Home.Place)
 	}
 	if j.Anew && j.find(func(n *node) bool { return n.IsRepeated }) != nil {
-		return nil, nil, fmt.Errorf("the place belongs to the repeated backup. Add --anew to 'urbdadm backup %s --every' instead", j.Resource)
+		return nil, nil, fmt.Errorf("the destination belongs to the repeated backup. Add --anew to 'urbdadm backup %s --every' instead", j.Resource)
 	}
 	if err := j.listing.CheckNewSnapshot(name); err != nil {
 		return nil, nil, err
@@ -67,7 +67,7 @@ func (j *Job) spreadHome() {
 		return
 	}
 	if before := j.nodes[0].Home; before != nil && before.Place != j.home.Place {
-		fmt.Fprintf(j.Out, "From now on the name %s stands for that place. The earlier snapshots stay in %s.\n", j.Resource, before.Place)
+		fmt.Fprintf(j.Out, "From now on the name %s stands for that destination. The earlier snapshots stay in %s.\n", j.Resource, before.Place)
 	}
 	if before := j.nodes[0].Home; j.home.Keys != nil && (before == nil || before.Place != j.home.Place) {
 		fmt.Fprintf(j.Out, "All nodes keep the password and the keys in %s. Keep a copy elsewhere: a lost password is a lost backup.\n", farcopy.HomeDir)
@@ -77,7 +77,7 @@ func (j *Job) spreadHome() {
 	}
 	for _, n := range j.nodes {
 		if err := j.do(n, stepRemember, ""); err != nil {
-			j.warn("A node does not remember the place: %v.", err)
+			j.warn("A node does not remember the destination: %v.", err)
 		}
 	}
 }
@@ -106,9 +106,9 @@ func (j *Job) Spread(staying []string) error {
 			continue
 		}
 		if err := j.do(n, stepRemember, ""); err != nil {
-			return fmt.Errorf("the place of the snapshots cannot be carried along: %w", err)
+			return fmt.Errorf("the destination of the snapshots cannot be carried along: %w", err)
 		}
-		fmt.Fprintf(j.Out, "%s now knows the place of the snapshots, %s.\n", n.Host, j.home.Place)
+		fmt.Fprintf(j.Out, "%s now knows the destination of the snapshots, %s.\n", n.Host, j.home.Place)
 	}
 	return nil
 }
@@ -140,6 +140,6 @@ func (j *Job) Delete(name string) error {
 	if err := j.do(j.find(func(n *node) bool { return n.HasDisks }), stepDelete, name); err != nil {
 		return err
 	}
-	fmt.Fprintf(j.Out, "The snapshot %s is deleted. Its state %s goes by the rule, at the next backup or with 'urbdadm backup %s --prune'.\n", name, s.Name(), j.Resource)
+	fmt.Fprintf(j.Out, "The snapshot %s is deleted. The retention policy may now delete its data, %s, at the next backup or with 'urbdadm backup %s --prune'.\n", name, s.Name(), j.Resource)
 	return nil
 }

@@ -42,7 +42,7 @@ type Path struct {
 	Restore control.Restore `json:"restore"`
 }
 
-var pathFile = stored.Kind{Next: "Remove it, and name the state with --state if you repeat the restore", IsIndented: true}
+var pathFile = stored.Kind{Next: "Remove it, and name the backup with --state if you repeat the restore", IsIndented: true}
 
 func pathsDir(varLib string) string { return kept.PathRestores.Path(varLib) }
 

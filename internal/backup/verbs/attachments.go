@@ -15,7 +15,7 @@ func (c command) attachments(resource string, warn func(string)) map[string][]by
 	conf, confErr := c.LoadConfig()
 	files, err := setup.Gather(conf.Resources, resource)
 	if err = errors.Join(confErr, err); err != nil {
-		warn(fmt.Sprintf("The state lacks a part of what a new start needs: %v.", err))
+		warn(fmt.Sprintf("The backup lacks a part of what 'urbdadm init --from' needs: %v.", err))
 	}
 	return files
 }

@@ -27,45 +27,45 @@ import (
 
 // This file has the commands backup and backup-node. report.go has their texts.
 
-var backupVerb = verb.Verb{Name: "backup", Run: run(command.backup), Usage: "RESOURCE [PLACE]",
-	Help:    "copy all volumes, as they are at one instant, to another place; after the first time only what has changed",
+var backupVerb = verb.Verb{Name: "backup", Run: run(command.backup), Usage: "RESOURCE [DESTINATION]",
+	Help:    "copy all volumes, as they are at one instant, to a folder or a restic repository; after the first time only what has changed",
 	Example: "backup r0 vault:/srv/backup/r0 --keep-daily 14",
-	Details: "A PLACE is [HOST:]FOLDER, where HOST needs only urbdadm and ssh, or restic:REPOSITORY, which is encrypted and may be in a cloud. It may be left out for a resource that has a repeated backup or snapshots. " +
+	Details: "A DESTINATION is [HOST:]FOLDER, where HOST needs only urbdadm and ssh, or restic:REPOSITORY, which is encrypted and may be in a cloud. It may be left out for a resource that has a repeated backup or snapshots. " +
 		"A backup works on any node with a good disk, best on a Secondary, and the volumes stay in use. " +
-		"The options that look at states or tend the place make no state, and need only the resource or the place. " +
-		"The exit code is 0 if the state is stored, 2 if the place is damaged, 3 if another sender has it, 4 if this node is not fit, " +
-		"5 if the place belongs to another volume, and 1 for any other failure.",
+		"The options that inspect or maintain the backups make no new one, and need only the resource or the destination. " +
+		"The exit code is 0 if the backup is stored, 2 if the destination is damaged, 3 if another backup is using it, 4 if this node is not fit, " +
+		"5 if the destination belongs to another volume, and 1 for any other failure.",
 	Options: slices.Concat(
 		verb.Task("Make one backup", slices.Concat([]verb.Option{
-			{Name: "force", Arg: getopt.None, Help: "Store the state even if it is older than the newest one, or of another volume."},
-			{Name: "anew", Arg: getopt.None, Help: "Begin a new place where that of the earlier backups is lost for good."},
+			{Name: "force", Arg: getopt.None, Help: "Store the backup even if it is older than the newest one, or of another volume."},
+			{Name: "anew", Arg: getopt.None, Help: "Begin a new destination because that of the earlier backups is lost for good."},
 		}, scratchOptions)),
 		verb.Task("Open a repository of restic", verb.KeyOptions),
 		verb.Task("Have the nodes repeat it", []verb.Option{
 			{Name: "every", Arg: getopt.Required, Help: "Repeat the backup with this PERIOD, such as 30s, 15m, 6h or 1d. 'off' ends that."},
 			{Name: "without", Arg: getopt.Required, Help: "With --every, leave out this NODE, which is down. Repeat the command when it is back."},
-			{Name: "yes", Arg: getopt.None, Help: "Do not ask before the plan of --every is carried out, or before a new rule removes states."},
+			{Name: "yes", Arg: getopt.None, Help: "Do not ask before the plan of --every is carried out, or before a new retention policy removes backups."},
 		}),
-		verb.Task("Choose the states that stay", []verb.Option{
-			{Name: "keep-last", Arg: getopt.Required, Help: "Keep so many of the newest states. The options --keep-* together replace the rule, which is at first --keep-last 3 --keep-daily 7."},
-			{Name: "keep-minutely", Arg: getopt.Required, Help: "Keep the last state of each of so many minutes."},
-			{Name: "keep-hourly", Arg: getopt.Required, Help: "Keep the last state of each of so many hours."},
-			{Name: "keep-daily", Arg: getopt.Required, Help: "Keep the last state of each of so many days."},
-			{Name: "keep-weekly", Arg: getopt.Required, Help: "Keep the last state of each of so many weeks."},
-			{Name: "keep-monthly", Arg: getopt.Required, Help: "Keep the last state of each of so many months."},
+		verb.Task("Set the retention policy", []verb.Option{
+			{Name: "keep-last", Arg: getopt.Required, Help: "Keep so many of the newest backups. The options --keep-* together replace the retention policy, which is at first --keep-last 3 --keep-daily 7."},
+			{Name: "keep-minutely", Arg: getopt.Required, Help: "Keep the last backup of each of so many minutes."},
+			{Name: "keep-hourly", Arg: getopt.Required, Help: "Keep the last backup of each of so many hours."},
+			{Name: "keep-daily", Arg: getopt.Required, Help: "Keep the last backup of each of so many days."},
+			{Name: "keep-weekly", Arg: getopt.Required, Help: "Keep the last backup of each of so many weeks."},
+			{Name: "keep-monthly", Arg: getopt.Required, Help: "Keep the last backup of each of so many months."},
 		}),
-		verb.Task("Look at the states", []verb.Option{
-			{Name: "list", Arg: getopt.None, Help: "List the states."},
+		verb.Task("Inspect the backups", []verb.Option{
+			{Name: "list", Arg: getopt.None, Help: "List the backups."},
 			{Name: "json", Arg: getopt.Optional, Help: "With --list, print JSON."},
-			{Name: "check", Arg: getopt.None, Help: "Read the newest state, and hold it against its hashes."},
-			{Name: "state", Arg: getopt.Required, Help: "With --check, take the state or snapshot with this name or number."},
+			{Name: "check", Arg: getopt.None, Help: "Read the newest backup, and verify it against its hashes."},
+			{Name: "state", Arg: getopt.Required, Help: "With --check, take the backup or snapshot with this name or number."},
 		}),
-		verb.Task("Tend the place", []verb.Option{
-			{Name: "pin", Arg: getopt.Required, Help: "Keep the STATE with this name or number whatever the rule says."},
-			{Name: "unpin", Arg: getopt.Required, Help: "Leave this STATE to the rule again, also if a restore holds it."},
-			{Name: "prune", Arg: getopt.None, Help: "Remove the states that the rule does not keep, also on a full disk. It takes --keep-*."},
-			{Name: "repair", Arg: getopt.None, Help: "Make the damaged catalog of a folder again from its states, or rebuild the index of a repository and read all of it. It needs the resource."},
-			{Name: "if-due", Arg: getopt.None, Help: "With the resource 'all', read a part of each repository back that has got no state for a day. This is for a timer."},
+		verb.Task("Maintain the destination", []verb.Option{
+			{Name: "pin", Arg: getopt.Required, Help: "Keep the BACKUP with this name or number, whatever the retention policy says."},
+			{Name: "unpin", Arg: getopt.Required, Help: "Let the retention policy delete this BACKUP again, also if a restore has pinned it."},
+			{Name: "prune", Arg: getopt.None, Help: "Remove the backups that the retention policy does not keep, also on a full disk. It takes --keep-*."},
+			{Name: "repair", Arg: getopt.None, Help: "Make the damaged catalog of a folder again from its backups, or rebuild the index of a repository and read all of it. It needs the resource."},
+			{Name: "if-due", Arg: getopt.None, Help: "With the resource 'all', verify a part of each repository that has received no backup for a day. This is for a timer."},
 		}))}
 
 var scratchOptions = []verb.Option{
@@ -199,7 +199,7 @@ func (c command) keepOptions() (*backup.Keep, error) {
 		if count := counts[p.Name]; count != nil {
 			n, err := strconv.Atoi(p.Value)
 			if err != nil {
-				return nil, fmt.Errorf("'%s' is no number: give --%s a number of states", p.Value, p.Name)
+				return nil, fmt.Errorf("'%s' is no number: give --%s a number of backups", p.Value, p.Name)
 			}
 			*count, isGiven = n, true
 		}

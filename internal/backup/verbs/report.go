@@ -22,7 +22,7 @@ import (
 func bytesOf(n int64) string { return prose.Bytes(uint64(max(n, 0))) }
 
 func (c command) printBackup(o backup.Options, r backup.Result) {
-	fmt.Fprintf(c.Out, "%s: stored the state %s in %s.\n", o.Resource, r.Name, o.Place)
+	fmt.Fprintf(c.Out, "%s: stored the backup %s in %s.\n", o.Resource, r.Name, o.Place)
 	text := fmt.Sprintf("Read the changes (%s), stored %s", bytesOf(r.Read), bytesOf(r.Changed))
 	if r.HasReadAll {
 		text = fmt.Sprintf("Read everything (%s), stored %s", bytesOf(r.Read), bytesOf(r.Changed))
@@ -30,18 +30,18 @@ func (c command) printBackup(o backup.Options, r backup.Result) {
 	if o.Place.Host != "" {
 		text += ", sent " + bytesOf(r.Sent)
 	}
-	fmt.Fprintf(c.Out, "%s. States in the %s: %d.\n", text, o.Place.Kind(), r.Kept)
+	fmt.Fprintf(c.Out, "%s. Backups in the %s: %d.\n", text, o.Place.Kind(), r.Kept)
 	if r.Warning != "" {
 		terminal.Labelled(c.Err, "warning", r.Warning+".")
 	}
 	if r.Pinned != "" {
-		fmt.Fprintf(c.Out, "The state %s has writes that these data lack. It is pinned, and stays until 'urbdadm backup --unpin'.\n", r.Pinned)
+		fmt.Fprintf(c.Out, "The backup %s has writes that these data lack. It is pinned, and stays until 'urbdadm backup --unpin'.\n", r.Pinned)
 	}
 	if r.Healed {
-		fmt.Fprintf(c.Err, "The state before was damaged, and this one is whole again. Check the disk of %s.\n", o.Place)
+		fmt.Fprintf(c.Err, "The previous backup was damaged, and this one is intact again. Check the disk of %s.\n", o.Place)
 	}
 	if len(r.Damaged) > 0 {
-		fmt.Fprintf(c.Err, "These earlier states are damaged: %s. 'urbdadm backup --list %s' says how.\n", strings.Join(r.Damaged, ", "), o.Place)
+		fmt.Fprintf(c.Err, "These earlier backups are damaged: %s. 'urbdadm backup --list %s' says how.\n", strings.Join(r.Damaged, ", "), o.Place)
 	}
 }
 
@@ -89,9 +89,9 @@ func printStates(out io.Writer, place backup.Place, l model.Listing) error {
 		}
 		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%s\n", s.Name(), s.Resource, s.Node, bytesOf(s.Changed), strings.Join(volumes, ", "), notesOn(s))
 	}
-	fmt.Fprintf(table, "\nThe %s's rule is %v.\n", place.Kind(), l.Keep)
+	fmt.Fprintf(table, "\nThe %s's retention policy is %v.\n", place.Kind(), l.Keep)
 	if !l.ReadBack.IsZero() {
-		fmt.Fprintf(table, "The last pass over all stored blocks ended at %s.\n", l.ReadBack.UTC().Format(time.RFC3339))
+		fmt.Fprintf(table, "The last verification of all stored blocks ended at %s.\n", l.ReadBack.UTC().Format(time.RFC3339))
 	}
 	for _, warning := range l.Warnings {
 		fmt.Fprintf(table, "Warning: %s.\n", warning)
@@ -107,7 +107,7 @@ func notesOn(s model.State) string {
 		} else if holder == model.Pin {
 			notes = append(notes, "pinned")
 		} else if holder == model.GivenUp {
-			notes = append(notes, "pinned, with writes of a removed node that later states lack")
+			notes = append(notes, "pinned, with writes of a removed node that later backups lack")
 		} else {
 			notes = append(notes, "held by "+holder)
 		}
@@ -200,7 +200,7 @@ func (c command) readState(ctx context.Context, o backup.Options, word string) (
 	if err != nil {
 		return s, fmt.Errorf("%s: %w", o.Place, err)
 	}
-	fmt.Fprintf(c.Out, "%s: every block of the state %s fits its hash.\n", s.Resource, s.Name())
+	fmt.Fprintf(c.Out, "%s: every block of the backup %s matches its hash.\n", s.Resource, s.Name())
 	return s, nil
 }
 
@@ -210,9 +210,9 @@ func adviseOnDamage(place backup.Place, err error) error {
 		return err
 	}
 	if place.Restic != "" {
-		return refusal.Because("%w", err).Then("Try another state with --state, or run 'urbdadm backup RESOURCE --repair', which rebuilds a damaged index and names the states that are lost.")
+		return refusal.Because("%w", err).Then("Try another backup with --state, or run 'urbdadm backup RESOURCE --repair', which rebuilds a damaged index and names the backups that are lost.")
 	}
-	return refusal.Because("%w", err).Then("The next backup stores a whole state again. Try another state with --state, or save what is left of this one with 'qemu-img convert'.")
+	return refusal.Because("%w", err).Then("The next backup will be intact again. Try another backup with --state, or save what is left of this one with 'qemu-img convert'.")
 }
 
 // copyBar shows on a terminal how far each step of a backup or a restore has come.

@@ -24,16 +24,16 @@ import (
 	"github.com/urbd/urbd/internal/verb"
 )
 
-var restoreVerb = verb.Verb{Name: "restore", Run: run(command.restore), Usage: "PLACE {FILE|DISK|RESOURCE}",
-	Help:    "write a state of a backup to a file, to a disk, or to a resource on its Primary",
+var restoreVerb = verb.Verb{Name: "restore", Run: run(command.restore), Usage: "DESTINATION {FILE|DISK|RESOURCE}",
+	Help:    "write a backup to a file, to a disk, or to a resource on its Primary",
 	Example: "restore vault:/srv/backup/r0 /var/tmp/r0.img --state 17",
-	Details: "A PLACE is [HOST:]FOLDER, restic:REPOSITORY, or the name of a resource that has a repeated backup or snapshots. " +
+	Details: "A DESTINATION is [HOST:]FOLDER, restic:REPOSITORY, or the name of a resource that has a repeated backup or snapshots. " +
 		"A file or a disk begins with / or ./, and any other target is a resource, which gets only the blocks that differ. It asks before it overwrites anything, and refuses a disk " +
-		"that is in use or has DRBD's meta data. A restore that has not ended is remembered, and the same command goes on with the same state. " +
-		"The exit code is 0 if the state is written, 2 if it is damaged, and 1 for any other failure.",
+		"that is in use or has DRBD's meta data. A restore that has not ended is remembered, and the same command goes on with the same backup. " +
+		"The exit code is 0 if the backup is written, 2 if it is damaged, and 1 for any other failure.",
 	Options: append([]verb.Option{
-		{Name: "state", Arg: getopt.Required, Help: "Take the state or snapshot with this name or number, and not the newest one."},
-		{Name: "volume", Arg: getopt.Required, Help: "Take only the volume with this NUMBER. A file or a disk needs this if the state has several."},
+		{Name: "state", Arg: getopt.Required, Help: "Take the backup or snapshot with this name or number, and not the newest one."},
+		{Name: "volume", Arg: getopt.Required, Help: "Take only the volume with this NUMBER. A file or a disk needs this if the backup has several."},
 		{Name: "full", Arg: getopt.None, Help: "Write every block of a resource, and read none of it. That also makes copies equal that differ."},
 		{Name: "give-up", Arg: getopt.None, Help: "Forget an unfinished restore, and take the target as it is. The folder may be left out."},
 		{Name: "yes", Arg: getopt.None, Help: "Overwrite, or give up, without asking."},
@@ -152,7 +152,7 @@ func (c *restoreCall) run(ctx context.Context) error {
 	}
 	if room != nil {
 		defer room.Close()
-		fmt.Fprintf(c.Out, "%s is smaller than the state, and grows within its disks first.\n", j.Name)
+		fmt.Fprintf(c.Out, "%s is smaller than the backup, and grows within its disks first.\n", j.Name)
 		for _, note := range room.Notes {
 			fmt.Fprintf(c.Out, "  %s\n", note)
 		}
@@ -182,7 +182,7 @@ func (c *restoreCall) run(ctx context.Context) error {
 		fmt.Fprintf(c.Out, "%s had to be written.\n", bytesOf(j.Written))
 	}
 	if j.Holes > 0 {
-		fmt.Fprintf(c.Out, "The state also has %s of long holes. They were zeroed, which is quicker than to compare them.\n", bytesOf(j.Holes))
+		fmt.Fprintf(c.Out, "The backup also has %s of long holes. They were zeroed, which is quicker than to compare them.\n", bytesOf(j.Holes))
 	}
 	if left := j.To.Last(); left.IsUnfinished() {
 		terminal.Labelled(c.Err, "warning", fmt.Sprintf("The restore of volume %d is still unfinished.", left.Volumes[0]))
@@ -206,7 +206,7 @@ func (c *restoreCall) open(ctx context.Context) (*provision.Room, error) {
 	room, err := provision.PlanRoom(j.Name, needs, c.Err)
 	if err != nil {
 		number := slices.Min(slices.Collect(maps.Keys(needs)))
-		return nil, fmt.Errorf("volume %d of %s is smaller than the state's, which has %d bytes. Choose a larger target, or grow this one. It cannot grow within its disks: %w", number, j.Name, needs[number], err)
+		return nil, fmt.Errorf("volume %d of %s is smaller than its backup, which has %d bytes. Choose a larger target, or grow this one. It cannot grow within its disks: %w", number, j.Name, needs[number], err)
 	}
 	return room, nil
 }
@@ -222,7 +222,7 @@ func (c *restoreCall) grow(ctx context.Context, room *provision.Room) error {
 func (c *restoreCall) openPath(ctx context.Context) error {
 	j := &c.job
 	if len(j.Volumes) > 1 {
-		return fmt.Errorf("the state %s has %d volumes, and %s takes one: choose it with --volume", j.State.Name(), len(j.Volumes), j.Name)
+		return fmt.Errorf("the backup %s has %d volumes, and %s takes one: choose it with --volume", j.State.Name(), len(j.Volumes), j.Name)
 	}
 	if owner := c.resourceOnDisk(j.Name); owner != "" {
 		return fmt.Errorf("%s is a lower disk of %s, whose other nodes would not hear of the new data. Run 'urbdadm restore' with %[2]s as the target, on its Primary", j.Name, owner)
@@ -251,7 +251,7 @@ func (c *restoreCall) giveUp(ctx context.Context) error {
 	case c.DryRun:
 		fmt.Fprintf(c.Out, "The restore to %s would be given up.\n", j.Name)
 		return nil
-	case j.To.IsInPlace() && !c.confirm(ctx, j.Name+" may have a mix of two states, which no file system survives. It will count as whole, also for backups and services."):
+	case j.To.IsInPlace() && !c.confirm(ctx, j.Name+" may have a mix of old and restored data, which no file system survives. It will count as consistent, also for backups and services."):
 		return refusal.Because("Nothing was changed").Then("Add --yes to give the restore up without this question.")
 	}
 	if err := j.GiveUp(ctx); err != nil {

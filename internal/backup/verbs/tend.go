@@ -21,14 +21,14 @@ func (c command) confirmRule(l model.Listing, rule backup.Keep, next time.Time) 
 	if len(lost) == 0 {
 		return nil
 	}
-	fmt.Fprintf(c.Out, "The options replace the folder's whole rule.\n  So far:      %v\n  From now on: %v\nThat removes these states:\n", l.Keep, rule)
+	fmt.Fprintf(c.Out, "The options replace the entire retention policy.\n  So far:      %v\n  From now on: %v\nThat removes these backups:\n", l.Keep, rule)
 	for _, s := range lost {
 		fmt.Fprintf(c.Out, "  %s\n", s.Name())
 	}
 	if c.DryRun || c.Has("yes") || terminal.Confirmed(c.In, c.Out) {
 		return nil
 	}
-	return errors.New("the new rule was not confirmed, and nothing was changed. Give all options that the rule is to have, or answer 'yes', or add --yes in a script")
+	return errors.New("the new retention policy was not confirmed, and nothing was changed. Give all options that the policy is to have, or answer 'yes', or add --yes in a script")
 }
 
 func (c command) pinState(ctx context.Context, o backup.Options, mode string) error {
@@ -41,11 +41,11 @@ func (c command) pinState(ctx context.Context, o backup.Options, mode string) er
 	case err != nil:
 		return fmt.Errorf("%s: %w", o.Place, err)
 	case c.DryRun:
-		fmt.Fprintf(c.Out, "The state %s would be %sned.\n", s.Name(), mode)
+		fmt.Fprintf(c.Out, "The backup %s would be %sned.\n", s.Name(), mode)
 		return nil
 	case mode == "pin":
 		if _, err = o.Place.Hold(ctx, s.Name(), model.Pin, c.Err); err == nil {
-			fmt.Fprintf(c.Out, "The state %s is pinned, and stays until 'urbdadm backup --unpin %d %s'.\n", s.Name(), s.Number, o.Place)
+			fmt.Fprintf(c.Out, "The backup %s is pinned, and stays until 'urbdadm backup --unpin %d %s'.\n", s.Name(), s.Number, o.Place)
 		}
 		return err
 	}
@@ -62,13 +62,13 @@ func (c command) pinState(ctx context.Context, o backup.Options, mode string) er
 	}
 	switch {
 	case len(s.Snapshots()) > 0:
-		fmt.Fprintf(c.Out, "The state %s is unpinned, but stays until 'urbdadm snapshot %s %s --delete'.\n", s.Name(), s.Resource, s.Snapshots()[0])
+		fmt.Fprintf(c.Out, "The backup %s is unpinned, but stays until 'urbdadm snapshot %s %s --delete'.\n", s.Name(), s.Resource, s.Snapshots()[0])
 	case len(staying) > 0:
-		fmt.Fprintf(c.Out, "The state %s is unpinned, but %s still holds it. Repeat the command to end that too.\n", s.Name(), staying[0])
+		fmt.Fprintf(c.Out, "The backup %s is unpinned, but %s has pinned it too. Repeat the command to end that too.\n", s.Name(), staying[0])
 	case s.Renamed != "":
-		fmt.Fprintf(c.Out, "The state %s is unpinned, but stays for as long as the folder %q is there.\n", s.Name(), s.Renamed)
+		fmt.Fprintf(c.Out, "The backup %s is unpinned, but stays for as long as the folder %q is there.\n", s.Name(), s.Renamed)
 	default:
-		fmt.Fprintf(c.Out, "The state %s is unpinned, and goes by the folder's rule.\n", s.Name())
+		fmt.Fprintf(c.Out, "The backup %s is unpinned, so the retention policy may delete it.\n", s.Name())
 	}
 	return nil
 }
@@ -88,7 +88,7 @@ func (c command) pruneFolder(ctx context.Context, o backup.Options) error {
 	if l, err = o.Place.Tend(ctx, backup.Care{Keep: o.Keep, Frees: true}, c.Err); err != nil {
 		return err
 	}
-	fmt.Fprintf(c.Out, "%s is pruned. States in the %s: %d.\n", o.Place, o.Place.Kind(), len(l.States))
+	fmt.Fprintf(c.Out, "%s is pruned. Backups in the %s: %d.\n", o.Place, o.Place.Kind(), len(l.States))
 	return nil
 }
 
@@ -105,18 +105,18 @@ func (c command) repairCatalog(ctx context.Context, o backup.Options) error {
 		fmt.Fprintf(c.Out, "restic has read all of %s, and found no error. It takes backups again.\n", o.Place)
 		for _, s := range out.States {
 			if s.Damage != "" {
-				terminal.Labelled(c.Err, "warning", fmt.Sprintf("The state %s is lost (%s).", s.Name(), notesOn(s)))
+				terminal.Labelled(c.Err, "warning", fmt.Sprintf("The backup %s is lost (%s).", s.Name(), notesOn(s)))
 			}
 		}
 		return nil
 	}
-	fmt.Fprintf(c.Out, "The catalog is made again. The old one, and all that belongs to no state, is in a folder unlisted-* there.\n\n")
+	fmt.Fprintf(c.Out, "The catalog is made again. The old one, and all that belongs to no backup, is in a folder unlisted-* there.\n\n")
 	if err := printStates(c.Out, o.Place, out.Listing); err != nil {
 		return err
 	}
-	fmt.Fprintln(c.Out, "Check that rule. The states that it might remove are pinned. The next backup reads everything.")
+	fmt.Fprintln(c.Out, "Check that retention policy. The backups that it might remove are pinned. The next backup reads everything.")
 	if last := len(out.States) - 1; last >= 0 && out.States[last].Node == "" {
-		fmt.Fprintln(c.Out, "Nothing tells any more of which volume the newest state is, so that backup needs --force.")
+		fmt.Fprintln(c.Out, "The newest backup no longer records which volume it is of, so the next one needs --force.")
 	}
 	return nil
 }

@@ -27,24 +27,24 @@ var snapshotVerb = verb.Verb{Name: "snapshot", Run: run(command.snapshot), Usage
 	Help:    "keep the present data of a resource under a name, or list or delete its snapshots",
 	Example: "snapshot r0 before-upgrade",
 	Details: "Type it on any node. The volumes stay in use, and the snapshot has all that applications had written before the command. " +
-		"It is a state in the place of the resource's backup, and stays until it is deleted. Its name works wherever a state is named.",
+		"A snapshot is a backup with a name. It is stored at the resource's backup destination, and stays until it is deleted. Its name works wherever a backup is named.",
 	Options: slices.Concat([]verb.Option{
-		{Name: "to", Arg: getopt.Required, Help: "Use this PLACE, because the resource has no repeated backup. The nodes remember it."},
+		{Name: "to", Arg: getopt.Required, Help: "Use this DESTINATION, because the resource has no repeated backup. The nodes remember it."},
 		{Name: "anew", Arg: getopt.None, Help: "Begin a new folder where that of the earlier snapshots is lost for good."},
 		{Name: "list", Arg: getopt.None, Help: "List the snapshots, and make none."},
 		{Name: "json", Arg: getopt.Optional, Help: "With --list, print JSON."},
-		{Name: "delete", Arg: getopt.None, Help: "Delete the snapshot NAME. Its state then goes by the rule."},
+		{Name: "delete", Arg: getopt.None, Help: "Delete the snapshot NAME. The retention policy may then delete its data."},
 	}, verb.KeyOptions, scratchOptions)}
 
 var snapshotModes = verb.Modes{"": {"to", "anew", "scratch", "scratch-limit"}, "list": {"to", "json"}, "delete": {"to"}}.WithKeys()
 
 var rollbackVerb = verb.Verb{Name: "rollback", Run: run(command.rollback), Usage: "RESOURCE NAME",
-	Help:    "go back to a snapshot or another state, with the service, so that it can be undone",
+	Help:    "go back to a snapshot or a backup, with the service, so that it can be undone",
 	Example: "rollback r0 before-upgrade",
 	Details: "Type it on any node. It shows its plan, asks, stops the service, keeps the present data as a snapshot, writes the blocks that differ, " +
 		"and starts the service. Without a service, stop what uses the volumes first. If it is interrupted, repeat it.",
 	Options: append([]verb.Option{
-		{Name: "from", Arg: getopt.Required, Help: "Take the state from this PLACE, and not from that of the resource. The present data are kept there too."},
+		{Name: "from", Arg: getopt.Required, Help: "Take the backup from this DESTINATION, and not from that of the resource. The present data are kept there too."},
 		{Name: "yes", Arg: getopt.None, Help: "Carry the plan out without asking."},
 	}, verb.KeyOptions...)}
 

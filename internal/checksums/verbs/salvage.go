@@ -105,7 +105,7 @@ func (c *command) accept(ctx context.Context, b salvage.Blocks) int {
 	}{
 		{v.Accepted, "Blocks that are served as this node has them from now on: %d. A Primary writes them to the other disks.\n"},
 		{v.Good, "Blocks that were good on this node already: %d.\n"},
-		{v.Elsewhere, "Blocks that were not accepted, because they are mended from the good copy of another disk: %d.\n"},
+		{v.Elsewhere, "Blocks that were not accepted, because they are repaired from the good copy of another disk: %d.\n"},
 		{v.Unreadable, "Blocks that were not accepted, because this node's disk cannot read them: %d.\n"},
 	} {
 		if line.count > 0 {

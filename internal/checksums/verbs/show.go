@@ -33,9 +33,9 @@ func (c *command) showFigures(s *health.Checksums) {
 	if s.IsCounting {
 		fmt.Fprintln(c.Out, "  The daemon is still counting them.")
 	} else {
-		fmt.Fprintf(c.Out, "  With a checksum: %s\n  Yet to be learnt: at most %s\n", prose.Size(s.KnownBytes), prose.Size(s.UnlearntBytes))
+		fmt.Fprintf(c.Out, "  With a checksum: %s\n  Yet to be computed: at most %s\n", prose.Size(s.KnownBytes), prose.Size(s.UnlearntBytes))
 	}
-	fmt.Fprintf(c.Out, "  Reads that have met a rotten block: %d\n  Rotten blocks that were mended: %d\n", s.Mismatches, s.Mended)
+	fmt.Fprintf(c.Out, "  Reads that have met a corrupt block: %d\n  Corrupt blocks that were repaired: %d\n", s.Mismatches, s.Mended)
 }
 
 // howToAdd returns what a disk without checksums needs. Only root may ask the daemon that.

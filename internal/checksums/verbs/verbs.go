@@ -20,13 +20,13 @@ var checksumsVerb = verb.Verb{Name: "checksums", Run: run, TakesResources: true,
 	Usage:   "RESOURCE[/VOLUME]",
 	Help:    "show the stored checksums of this node's disks, or add, forget or remove them",
 	Example: "checksums r0 --add",
-	Details: "A disk with checksums notices a block that has changed silently, reads it from a peer, and is mended. " +
+	Details: "A disk with checksums detects silent corruption of a block, reads that block from a peer, and is repaired. " +
 		"They take 0.1 % of the disk. The volume stays in use while they are added or removed.",
 	Options: []verb.Option{
 		{Name: "add", Arg: getopt.None, Help: "Give the disks of all nodes checksums, through ssh. A disk that lacks the room says how much it needs."},
 		{Name: "remove", Arg: getopt.None, Help: "Take the checksums from the disks of all nodes, through ssh. The volume may then grow over their room."},
 		{Name: "only-here", Arg: getopt.None, Help: "With --add or --remove, change only the disks of this node."},
-		{Name: "forget", Arg: getopt.None, Help: "Forget all checksums of this node's disks, and learn them again. It is for a lower disk that was written directly."},
+		{Name: "forget", Arg: getopt.None, Help: "Forget all checksums of this node's disks, and compute them again. It is for a lower disk that was written directly."},
 		{Name: "copy-out", Arg: getopt.Required, Help: "Write each disk's copy of the block at this OFFSET in bytes to a file, even if it fails its checksum."},
 		{Name: "to", Arg: getopt.Required, Help: "With --copy-out, put the files into this FOLDER."},
 		{Name: "accept", Arg: getopt.Required, Help: "Let this node's copy of the block at this OFFSET count as good, if no disk has a good copy."},

@@ -155,7 +155,7 @@ func (v Volume) replace(ctx context.Context, b Block, data []byte) error {
 	case err != nil || after.isSound():
 		return err
 	case after.IsLost() || after.Differs():
-		return fmt.Errorf("mend the block at offset %d: %w", b.Offset, ErrNotTaken)
+		return fmt.Errorf("repair the block at offset %d: %w", b.Offset, ErrNotTaken)
 	}
 	// Another disk can read the block. Only one disk goes at a time, so that two never give up in favour of each other.
 	request = b.request(look.Sums)

@@ -57,7 +57,7 @@ func (v Volume) look(ctx context.Context, r look.Request, data []byte) (look.Res
 		err = outcomeErrors[seen.Outcome]
 	}
 	if err != nil {
-		return seen, fmt.Errorf("look at %d bytes at offset %d: %w", r.Bytes, r.Sector.Bytes(), err)
+		return seen, fmt.Errorf("compare %d bytes at offset %d: %w", r.Bytes, r.Sector.Bytes(), err)
 	}
 	return seen, nil
 }

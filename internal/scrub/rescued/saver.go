@@ -163,7 +163,7 @@ func (s *Saver) warnUntilClosed(failed <-chan error) {
 			}
 		case <-time.After(warnEvery):
 		}
-		s.log.Warn().EmbedObject(logbook.Finding.Then("Make room in the file system of " + s.home.Path(kept.Resyncs) + ", or mend it, before the resource or the daemon is stopped.")).
+		s.log.Warn().EmbedObject(logbook.Finding.Then("Make room in the file system of " + s.home.Path(kept.Resyncs) + ", or repair it, before the resource or the daemon is stopped.")).
 			Err(why).Msg("blocks that the resync after a crash has overwritten are saved only in memory")
 	}
 }

@@ -52,7 +52,7 @@ const (
 )
 
 var (
-	blocksFile = stored.Kind{Next: "Some of its blocks cannot be written back. Put a whole copy in its place, if you have one"}
+	blocksFile = stored.Kind{Next: "Some of its blocks cannot be written back. Put an intact copy in its place, if you have one"}
 	countFile  = stored.Kind{Next: "It is not known whether all saved blocks are there. Remove the file to do without that check"}
 )
 

@@ -107,7 +107,7 @@ func (c *scrubCall) printStatus(all control.Scrubs) int {
 	}
 	code := c.printScrub(latest)
 	if last := all.Complete; last != nil && last.ID != latest.ID {
-		c.detail("before", "The last complete scrub ended at %s. It mended %s, repaired %d and left %d.", prose.Date(last.Ended), blocksOf(last.Mended), last.Repaired, last.Left)
+		c.detail("before", "The last complete scrub ended at %s. It repaired %s automatically and %d on request, and left %d.", prose.Date(last.Ended), blocksOf(last.Mended), last.Repaired, last.Left)
 	}
 	return code
 }
@@ -183,7 +183,7 @@ func (c *scrubCall) printLeft(s *control.Scrub) {
 		}
 		switch {
 		case b.ByChecksum:
-			faults = append(faults, "the copy of "+c.names(b.Outvoted)+" has no checksum, and differs from one that fits its checksum")
+			faults = append(faults, "the copy of "+c.names(b.Outvoted)+" has no checksum, and differs from one that matches its checksum")
 		case b.Outvoted != 0:
 			faults = append(faults, "the majority outvotes "+c.names(b.Outvoted))
 		case b.Differs:
@@ -207,7 +207,7 @@ func (c *scrubCall) nextSteps(s *control.Scrub) (steps []string) {
 	case control.ScrubStopped:
 		return []string{fmt.Sprintf("'%s' goes on with it.", again)}
 	case control.ScrubAsking:
-		step := fmt.Sprintf("Rot does not hit so many blocks, and a resync may have spread damage to a majority. "+
+		step := fmt.Sprintf("Silent corruption rarely hits so many blocks, and a resync may have spread damage to a majority. "+
 			"Find out which copy is right. To go on as before, run '%s --yes'.", again)
 		if !s.IsRepairing {
 			step = "No readable block has been overwritten. " + step
@@ -330,7 +330,7 @@ func (c *scrubCall) listSaved() (failed error) {
 		failed = errors.Join(failed, err)
 		by := "The scrub with the ID %d has"
 		if f.HasRot() {
-			by = "The mends of rotten blocks with the ID %d have"
+			by = "The repairs of corrupt blocks with the ID %d have"
 		}
 		c.say(by+" saved %s of %s at %s in %s.", f.Scrub, blocksOf(count), c.names(losers), prose.Date(f.Begun.Unix()), f.Path)
 		for _, line := range lines {

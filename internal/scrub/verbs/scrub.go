@@ -28,7 +28,7 @@ import (
 // This file has the command scrub. The daemons do the work, and the command follows it. report.go has its texts.
 
 var scrubVerb = verb.Verb{Name: "scrub", TakesResources: true, UsageCode: exitNotFinished, Usage: "{all|RESOURCE...}", Run: run(command.scrub), Example: "scrub r0 --repair",
-	Details: "It works from any node, and the volumes stay in use. It mends unreadable sectors and copies that checksums show to be wrong, and overwrites any other copy only with --repair " +
+	Details: "It works from any node, and the volumes stay in use. It repairs unreadable sectors and copies that checksums show to be wrong, and overwrites any other copy only with --repair " +
 		"or --keep. Ctrl-C stops it, and the same command goes on at that place.",
 	Options: []verb.Option{
 		{Name: "repair", Arg: getopt.None, Help: "Overwrite the copies that a majority of all disks outvotes, after saving them."},
@@ -46,7 +46,7 @@ var scrubVerb = verb.Verb{Name: "scrub", TakesResources: true, UsageCode: exitNo
 		{Name: "list-saved", Arg: getopt.None, Help: "List the repairs and resyncs whose blocks this node has saved. With --verbose, list the blocks."},
 		{Name: "bring-back", Arg: getopt.Required, Help: "Write back the block at this OFFSET in bytes, as this node had it before the resync after a crash."},
 		{Name: "give-up", Arg: getopt.Required, Help: "Write zeroes over the block at this OFFSET in bytes, if no good disk can read it."}},
-	Help: "compare all copies and mend them; exit code 0 is equal or mended, 1 differences remain, 2 not finished"}
+	Help: "compare all copies and repair them; exit code 0 is equal or repaired, 1 differences remain, 2 not finished"}
 
 // The exit codes of scrub.
 const (

@@ -18,7 +18,7 @@ import (
 	"github.com/urbd/urbd/internal/view/viewer"
 )
 
-var viewVerb = verb.Verb{Name: "view", Run: run(command.view), Usage: "{RESOURCE|--from PLACE} -- COMMAND...",
+var viewVerb = verb.Verb{Name: "view", Run: run(command.view), Usage: "{RESOURCE|--from DESTINATION} -- COMMAND...",
 	Help:    "run a command that reads all volumes as they were at one instant, through NBD",
 	Example: `view r0 -- sh -c 'nbdcopy "$URBD_VIEW" r0.img'`,
 	Details: "The volumes stay in use, and the command sees them as after a power cut. $URBD_VIEW is the NBD URI of the first volume, and $URBD_VIEW_1 " +
@@ -27,8 +27,8 @@ var viewVerb = verb.Verb{Name: "view", Run: run(command.view), Usage: "{RESOURCE
 		{Name: "scratch", Arg: getopt.Required, Help: "Keep the blocks that are overwritten meanwhile in this FOLDER. The default is " + view.DefaultScratch + "."},
 		{Name: "scratch-limit", Arg: getopt.Required, Help: "Let the view fail when those blocks take more than this SIZE, such as 10G."},
 		{Name: "force", Arg: getopt.None, Help: "Open the view although this node's data may be old, or a scrub has found wrong blocks in them."},
-		{Name: "from", Arg: getopt.Required, Help: "In place of a resource, read the newest state of the backup in this PLACE, for which the name of a resource may stand. Only the blocks that the command reads are fetched, and each is held against its hash."},
-		{Name: "state", Arg: getopt.Required, Help: "With --from, take the state or snapshot with this name or number."},
+		{Name: "from", Arg: getopt.Required, Help: "In place of a resource, read the newest backup at this DESTINATION, for which the name of a resource may stand. Only the blocks that the command reads are fetched, and each is verified against its hash."},
+		{Name: "state", Arg: getopt.Required, Help: "With --from, take the backup or snapshot with this name or number."},
 	}, verb.KeyOptions...)}
 
 var viewModes = verb.Modes{"": {"scratch", "scratch-limit", "force"}, "from": {"state", "password-file", "env-file"}}
@@ -71,7 +71,7 @@ func (c command) viewState() int {
 		return viewer.ExitView
 	}
 	if c.DryRun {
-		fmt.Fprintf(c.Out, "A state of %s would be open while this command runs: %q\n", place, c.Words)
+		fmt.Fprintf(c.Out, "A backup in %s would be open while this command runs: %q\n", place, c.Words)
 		return 0
 	}
 	from, err := place.Open(context.Background(), c.First("state"), c.Err)
