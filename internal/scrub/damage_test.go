@@ -57,7 +57,7 @@ func TestAbsurdRecordBlindsNoNode(t *testing.T) {
 		"the highest IDs":        func(all *control.Scrubs) { all.Complete.ID, all.Latest.ID = math.MaxUint64, math.MaxUint64 },
 		"no latest scrub":        func(all *control.Scrubs) { all.Complete.ID, all.Latest = 9e9, nil },
 		"the highest step":       func(all *control.Scrubs) { all.Complete.Step, all.Latest.Order = math.MaxUint64, math.MaxUint32 },
-		"an errand as the latest": func(all *control.Scrubs) {
+		"a one-off job as the latest": func(all *control.Scrubs) {
 			all.Latest.ID, all.Latest.State, all.Latest.Options.Undo = 9e9, control.ScrubRunning, 1
 		},
 	} {

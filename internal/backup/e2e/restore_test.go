@@ -82,7 +82,7 @@ func TestRestore_Refusals(t *testing.T) {
 		"r1 --yes":                         "Write ./r1 if you mean a file",
 		"r0/0 --yes":                       "--volume",
 		"r0 --yes --volume 2":              "no volume 2",
-		"r0 --yes --state 2":               "no state",
+		"r0 --yes --state 2":               "no backup or snapshot",
 		dir + "/image --yes":               "choose it with --volume",
 		dir + "/image --volume 0":          "Add --yes",
 		dir + " --volume 0 --yes":          "neither a plain file nor a disk",
@@ -141,13 +141,13 @@ func TestRestore_RepeatedAfterInterruption(t *testing.T) {
 	alpha.Fails(killedAt("fallocate", "1", from+disk+" --volume 1 --yes")...)
 	expectStart(t, disk, make([]byte, mib)) // Nothing finds a file system there.
 	adm(t, alpha, "", "health", 1, "to "+file+" has not ended", "to "+disk+" has not ended")
-	adm(t, beta, "", backUp, 0, "States in the folder: 2")
-	adm(t, alpha, "", from+file+" --volume 0 --yes", 0, "takes the same state")
+	adm(t, beta, "", backUp, 0, "Backups in the folder: 2")
+	adm(t, alpha, "", from+file+" --volume 0 --yes", 0, "takes the same backup")
 	expectStart(t, file, want[0])
 	if left, _ := filepath.Glob(dir + "/*"); len(left) != 1 {
 		t.Errorf("these files are left: %v", left)
 	}
-	adm(t, alpha, "", from+disk+" --volume 1 --yes", 0, "takes the same state")
+	adm(t, alpha, "", from+disk+" --volume 1 --yes", 0, "takes the same backup")
 	expectStart(t, disk, want[1])
 
 	// The daemon dies between two writes, and its successor knows of the restore.
@@ -190,12 +190,12 @@ func TestRestore_RepeatedAfterInterruption(t *testing.T) {
 	c.InSync()
 	beta.Run("urbdadm", "primary", r0)
 	adm(t, beta, "", from+"r0 --state 2 --volume 0 --yes", 1, "volume 1 of r0 has only a part")
-	adm(t, beta, "", from+"r0 --volume 0 --yes", 0, "takes the same state", "volume 1 is still unfinished")
-	adm(t, beta, "", from+"r0 --yes", 0, "takes the same state")
+	adm(t, beta, "", from+"r0 --volume 0 --yes", 0, "takes the same backup", "volume 1 is still unfinished")
+	adm(t, beta, "", from+"r0 --yes", 0, "takes the same backup")
 	beta.Run("urbdadm", "secondary", r0)
 	alpha.Run("urbdadm", "primary", r0)
 	expectVolumes(t, c, want)
-	adm(t, alpha, "", backUp, 0, "States in the folder: 1")
+	adm(t, alpha, "", backUp, 0, "Backups in the folder: 1")
 
 	alpha.Fails(killedAt("writev", "2", from+"r0 --yes")...)
 	lab.Eventually(t, patience, "the end of the killed client", func() error {
@@ -203,9 +203,9 @@ func TestRestore_RepeatedAfterInterruption(t *testing.T) {
 		return err
 	})
 	adm(t, beta, "", "restore --give-up r0 --yes", 1, "not the Primary")
-	adm(t, alpha, "no\n", "restore --give-up r0", 1, "count as whole")
+	adm(t, alpha, "no\n", "restore --give-up r0", 1, "count as consistent")
 	adm(t, alpha, "yes\n", "restore --give-up r0", 0, "is given up")
-	adm(t, beta, "", backUp, 0, "States in the folder: 1")
+	adm(t, beta, "", backUp, 0, "Backups in the folder: 1")
 	if text := alpha.Run("sh", "-c", "urbdadm health || true"); strings.Contains(text, "has not ended") {
 		t.Errorf("a restore is still remembered:\n%s", text)
 	}

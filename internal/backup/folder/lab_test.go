@@ -81,7 +81,7 @@ func (l *lab) restore(s model.State) error {
 		return b.Each(func(r block.Run, data []byte, _ []block.Hash) error {
 			for i := range r.Count {
 				if got[r.First+i] = data[i*block.Size]; bytes.Count(data[i*block.Size:][:block.Size], data[i*block.Size:][:1]) != block.Size {
-					l.Fatalf("%s gives a block that has rotted", s.Name())
+					l.Fatalf("%s gives a corrupt block", s.Name())
 				}
 			}
 			return nil

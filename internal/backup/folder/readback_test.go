@@ -246,6 +246,6 @@ func TestDifferencesAreReadWithoutTheRest(t *testing.T) {
 	}
 	l.rot(1, 12)
 	if err := read(block.Run{First: 10, Count: 5}); !errors.Is(err, model.ErrDamaged) {
-		t.Errorf("a block that has rotted gives %v", err)
+		t.Errorf("a corrupt block gives %v", err)
 	}
 }

@@ -270,7 +270,7 @@ func TestFolderThatIsNotWhatItWas(t *testing.T) {
 		"is not the one":     {func(s *stage) { s.listing.ID = "new" }, true},
 		"have been changed":  {func(s *stage) { s.listing.IsTouched, s.listing.IsBusy = true, true }, false},
 		"no route":           {func(s *stage) { s.listErr = errors.New("no route") }, true},
-		"cannot be restored": {func(s *stage) { s.listing.States[0].Damage, s.listing.IsBusy = "rot", true }, false},
+		"cannot be restored": {func(s *stage) { s.listing.States[0].Damage, s.listing.IsBusy = "corrupt", true }, false},
 	} {
 		onStage(t, day, func(s *stage) {
 			s.start()
@@ -298,7 +298,7 @@ func TestStatesAreReadBackAndHealedBetweenRareBackups(t *testing.T) {
 		s.start()
 		s.expectGood(150*time.Minute, s.beta, 3*time.Hour)
 		s.change(func() {
-			if s.listing.States[0].Damage = "rot"; s.tends != 2 {
+			if s.listing.States[0].Damage = "corrupt"; s.tends != 2 {
 				s.t.Errorf("%d read-backs in two and a half hours", s.tends)
 			}
 		})

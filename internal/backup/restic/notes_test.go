@@ -54,8 +54,8 @@ func TestForgetsOnlyWhatNobodyNeeds(t *testing.T) {
 	s.state(1, "snapshot.a") // Its key is 3.
 	s.state(2, "snapshot.b") // Its key is 5.
 	s.note("deleted", note{Data: "5", Release: []string{"snapshot.b"}})
-	s.note("damage", note{Data: "3", Damage: "rot"})
-	s.note("mended", note{IsMended: true})
+	s.note("damage", note{Data: "3", Damage: "corrupt"})
+	s.note("repaired", note{IsMended: true})
 	s.note("rule", note{Settings: &settings{ID: "R", Keep: model.Keep{Last: 1}}})
 	s.now = s.now.Add(orphanAge)
 	s.data("young-orphan")
@@ -93,9 +93,9 @@ func TestDataAreAStateOnlyAsTheyWereNoted(t *testing.T) {
 	s.state(2)
 	s.data("incomplete")
 	s.all[0].Tree = "rewritten"
-	s.note("mended", note{IsMended: true})
+	s.note("repaired", note{IsMended: true})
 	c, err := catalogOf(s.all)
-	if err != nil || !slices.Equal(numbersOf(c), []int64{1, 2}) || !slices.Equal(c.unneeded(), []string{"mended"}) {
+	if err != nil || !slices.Equal(numbersOf(c), []int64{1, 2}) || !slices.Equal(c.unneeded(), []string{"repaired"}) {
 		t.Fatalf("%+v, %v", c, err)
 	}
 	if l := c.listing(); l.IsInDoubt || l.States[0].Damage == "" || !l.States[0].Whole.IsZero() || l.States[1].Whole.IsZero() {

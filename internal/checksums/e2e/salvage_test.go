@@ -51,7 +51,7 @@ func TestNoDiskHasAGoodCopy(t *testing.T) {
 
 	beta.Rot(0, lost+block) // Alpha has a good copy of this one, so it must not be accepted.
 	says(beta, "checksums r0/0 --accept 40960 --length 8K", 0, "as this node has them from now on: 1.")
-	lab.Eventually(t, patience, "the mends", func() error {
+	lab.Eventually(t, patience, "the repairs", func() error {
 		for _, n := range c.Nodes {
 			if !bytes.Equal(n.BlockOnDisk(0, lost), chosen) || !bytes.Equal(n.BlockOnDisk(0, lost+block), bytes.Repeat([]byte{2}, block)) {
 				return fmt.Errorf("%s has a wrong block", n.Name)

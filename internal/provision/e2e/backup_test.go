@@ -29,7 +29,7 @@ func TestManual_Backup(t *testing.T) {
 		t.Fatal(err)
 	}
 	put(t, r.node("alpha"), "/etc/in-state", string(regexp.MustCompile("(?s)`/etc/in-state`.*?```sh\n(.*?)```").FindSubmatch(page)[1]), 0o644)
-	for _, heading := range []string{"Make a backup", "Keep earlier states", "Check a backup", "Get one file back"} {
+	for _, heading := range []string{"Make a backup", "Set the retention policy", "Check a backup", "Get one file back"} {
 		follow(heading)
 	}
 	expectText(t, r.on("alpha", "cat hello hello.again"), "hello\nhello\n")
@@ -39,7 +39,7 @@ func TestManual_Backup(t *testing.T) {
 	expectHello("beta", "/dev/sdb")
 	follow("Start anew at the far site")
 	expectHello("annex", "/dev/sdb")
-	follow("Read a state without urbd")
+	follow("Read a backup without urbd")
 	expectEqual(t, "the disk of beta", stored(t, r.node("beta").Disk(0), 31*mib), contentOf(t, r.node("vault"), "/run/home/demo.img")[:31*mib])
 	r.on("vault", "nbdcopy -- [ qemu-nbd --snapshot /var/backups/demo/*Z-1/volume0.qcow2 ] served.img && cmp served.img demo.img")
 

@@ -42,7 +42,7 @@ func TestChecksumsForAllNodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	expectEqual(t, "the block that has rotted", got, old)
-	awaitOutput(t, alpha, "urbdadm checksums demo", "Rotten blocks that were mended: 1")
+	awaitOutput(t, alpha, "urbdadm checksums demo", "Corrupt blocks that were repaired: 1")
 
 	beta.Run(command("checksums demo --remove")...)
 	w.endLoad()

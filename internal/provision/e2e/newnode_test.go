@@ -73,7 +73,7 @@ func TestNewStart_HealthSaysWhatIsOff(t *testing.T) {
 	c := freshMachines(t, "alpha", "beta")
 	alpha, beta := c.Nodes[0], c.Nodes[1]
 	alpha.Shell("mount -t tmpfs own /var/backups; urbdadm init demo alpha:/dev/sdb beta:/dev/sdb --yes; urbdadm backup demo /var/backups/demo; urbdadm destroy demo --yes")
-	expectText(t, alpha.Run(initCommand("demo alpha:/dev/sdb beta:/dev/sdb --overwrite alpha --overwrite beta --from /var/backups/demo --yes")...), "has the state")
+	expectText(t, alpha.Run(initCommand("demo alpha:/dev/sdb beta:/dev/sdb --overwrite alpha --overwrite beta --from /var/backups/demo --yes")...), "has the backup")
 	expectText(t, beta.Fails("urbdadm", "health", "demo").Stdout, "repeated backup is off", "messages are off")
 
 	alpha.Run("urbdadm", "backup", "demo", "--every", "off")

@@ -69,7 +69,7 @@ func TestNewStart_OnEqualDisks(t *testing.T) {
 	expectText(t, gamma.Fails(start...).Stderr, "repeat the same command")
 	alpha.Run("rm", "/run/bin/urbdadm")
 	expectText(t, beta.Fails("urbdadm", "health", "demo").Stdout, "has not ended")
-	expectText(t, gamma.Run(start...), "demo is set up, and has the state")
+	expectText(t, gamma.Run(start...), "demo is set up, and has the backup")
 	expectData(beta, 2)
 	expectText(t, string(contentOf(t, beta, resourceFile)), "ko-count 9;", "/usr/bin/notify", "volume 3")
 	beta.Fails("grep", "/usr/bin/page", resourceFile)
@@ -97,14 +97,14 @@ func TestNewStart_OnEqualDisks(t *testing.T) {
 	alpha.Run("urbdadm", "destroy", "demo", "--yes")
 	beta.Run("dd", "if=/dev/zero", "of=/dev/sdb", "bs=1M", "count=32", "conv=fsync") // The disk that was replaced has kept its meta data.
 	both := "urbdadm init demo alpha:/dev/sdb beta:/dev/sdb alpha:/dev/sdc beta:/dev/sdc --overwrite alpha --overwrite beta --yes --from gamma:/var/backups/"
-	expectText(t, alpha.Run(strings.Fields(both+"old --data-only")...), "demo is set up, and has the state")
+	expectText(t, alpha.Run(strings.Fields(both+"old --data-only")...), "demo is set up, and has the backup")
 	expectData(beta, 2)
 	beta.Fails("grep", "-e", "ko-count 9", "-e", "notify", resourceFile)
 
 	// A pair starts anew with the options of the state, and with a witness.
 	alpha.Run("urbdadm", "destroy", "demo", "--yes")
 	_, token := startWitness(gamma.Node, "witness")
-	expectText(t, alpha.Run(strings.Fields(both+"old --witness gamma --token "+token)...), "is the third vote", "demo is set up, and has the state")
+	expectText(t, alpha.Run(strings.Fields(both+"old --witness gamma --token "+token)...), "is the third vote", "demo is set up, and has the backup")
 	expectData(beta, 2)
 	expectText(t, string(contentOf(t, beta, resourceFile)), "ko-count 9;", "quorum majority")
 	awaitThirdVote(t, beta)
@@ -116,7 +116,7 @@ func TestNewStart_OnEqualDisks(t *testing.T) {
 		}
 	}
 	out := alpha.Fails("urbdadm", "view", "--from", "gamma:/var/backups/old", "--", "sh", "-c", `nbdcopy "$URBD_VIEW" null: || true`)
-	if expectText(t, out.Stderr, "does not fit its hash"); out.Status != 125 {
+	if expectText(t, out.Stderr, "does not match its hash"); out.Status != 125 {
 		t.Errorf("the view of a rotten state ends with %d", out.Status)
 	}
 }

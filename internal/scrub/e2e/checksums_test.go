@@ -60,8 +60,8 @@ func TestTwoDisksWithChecksums(t *testing.T) {
 	must(t, volume.Do(native.Write, native.FUA, 9*mib+512, pattern(9*mib+512, block-512)))
 	scrub(t, beta, r0, 0, "All copies are equal", "that failed a checksum on alpha and beta", "On alpha and beta, 100 % of the blocks", "filled checksums in")
 	diskHas(t, 0, pattern(0, 12*mib), alpha, beta)
-	scrub(t, alpha, "r0 --list-saved -v", 0, "The mends of rotten blocks", "at offset 32768 of volume 0, from alpha", "at offset 5242880 of volume 0, from beta")
-	awaitChecksums(t, beta, "its blocks count as mended", func(c *health.Checksums) bool { return c.Mended == uint64(run) && covers(12*mib)(c) })
+	scrub(t, alpha, "r0 --list-saved -v", 0, "The repairs of corrupt blocks", "at offset 32768 of volume 0, from alpha", "at offset 5242880 of volume 0, from beta")
+	awaitChecksums(t, beta, "its blocks count as repaired", func(c *health.Checksums) bool { return c.Mended == uint64(run) && covers(12*mib)(c) })
 	if log := beta.Daemon().Log(); strings.Contains(log, "to=Failed") {
 		t.Errorf("beta has given its disk up:\n%s", log)
 	}
@@ -74,7 +74,7 @@ func TestTwoDisksWithChecksums(t *testing.T) {
 	put(t, beta.Disk(0), rotten(3), 7*mib)
 	beta.Boot()
 	beta.Run("urbdadm", "adjust", r0)
-	awaitChecksums(t, beta, "all are learnt, and the count has outlasted the crash", func(c *health.Checksums) bool { return c.Mended == uint64(run)+1 && covers(12*mib)(c) })
+	awaitChecksums(t, beta, "all are backfilled, and the count has outlasted the crash", func(c *health.Checksums) bool { return c.Mended == uint64(run)+1 && covers(12*mib)(c) })
 	diskHas(t, 0, pattern(0, 12*mib), alpha, beta)
 
 	// Both copies rot.

@@ -157,7 +157,7 @@ func TestResyncAfterCrashWithChecksums(t *testing.T) {
 	alpha.Run("urbdadm", "up", r0)
 	c.InSync()
 	diskHas(t, 0, pattern(0, 4*mib), alpha)
-	lab.Eventually(t, patience, "beta is mended", func() error {
+	lab.Eventually(t, patience, "beta is repaired", func() error {
 		if left, err := beta.Disk(0).Fault().BadSectors(); left > 0 || err != nil {
 			return fmt.Errorf("it has %d bad sectors (%v)", left, err)
 		}

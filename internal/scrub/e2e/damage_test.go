@@ -13,7 +13,7 @@ import (
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-var muchDamage = flag.Bool("scrub.much", false, "let 1,000 blocks rot and 100 sectors fail, and not a tenth of that")
+var muchDamage = flag.Bool("scrub.much", false, "corrupt 1,000 blocks and let 100 sectors fail, and not a tenth of that")
 
 // Blocks rot and sectors fail on all three disks, while fio writes and checks the even blocks of the volume. The damage
 // hits the odd blocks, which fio has written before. So only the scrub can mend it, and each range that it compares is in use.
@@ -66,7 +66,7 @@ func TestDamageOnAllDisksUnderLoad(t *testing.T) {
 
 	scrub(t, c.Nodes[1], r0+" --repair", 0)
 	if s := awaitLatest(t, a, "the scrub has finished", isFinished); s.Differing != uint64(rot) || s.Repaired != uint64(rot) || s.Left != 0 {
-		t.Errorf("%d blocks have rotted, and the scrub says %+v", rot, s)
+		t.Errorf("%d blocks are corrupt, and the scrub says %+v", rot, s)
 	}
 	isWriting()
 	load.Signal(syscall.SIGTERM)

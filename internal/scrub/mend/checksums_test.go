@@ -158,10 +158,10 @@ func TestWhatChecksumsDecide(t *testing.T) {
 		repair            bool
 		sums, before, end []byte
 	}{
-		{"a rotten copy", false, []byte{7, 7}, []byte{1, 7}, []byte{7, 7}},
-		{"a rotten copy beside one without a checksum", false, []byte{7, none}, []byte{1, 7}, []byte{7, 7}},
+		{"a corrupt copy", false, []byte{7, 7}, []byte{1, 7}, []byte{7, 7}},
+		{"a corrupt copy beside one without a checksum", false, []byte{7, none}, []byte{1, 7}, []byte{7, 7}},
 		{"a wrong checksum", false, []byte{1, 7}, []byte{7, 7}, []byte{7, 7}},
-		{"two rotten copies of three", false, []byte{7, 7, 7}, []byte{1, 1, 7}, []byte{7, 7, 7}},
+		{"two corrupt copies of three", false, []byte{7, 7, 7}, []byte{1, 1, 7}, []byte{7, 7, 7}},
 		{"no good copy", true, []byte{7, 7}, []byte{1, 2}, []byte{1, 2}},
 		{"one checksum, and no repair", false, []byte{none, 7}, []byte{1, 7}, []byte{7, 7}},
 		{"one checksum against two other versions", false, []byte{none, 7, none}, []byte{1, 7, 2}, []byte{7, 7, 7}},

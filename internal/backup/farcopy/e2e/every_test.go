@@ -63,12 +63,12 @@ func TestEvery(t *testing.T) {
 	commands, _ := manual(t, "Keep a far copy", 3)
 	asPrinted := strings.Replace(commands[0], "vault:/var/backups/demo", "far:/srv/backup", 1)
 	setUp, health, remove := strings.Replace(asPrinted, "30s", "2s --keep-last 5", 1), commands[1], commands[2]
-	expect(t, alpha.Sh(asPrinted), "kept by the rule --keep-last 12 --keep-minutely 30 --keep-hourly 24 --keep-daily 7 ", "only watches")
+	expect(t, alpha.Sh(asPrinted), "retention policy is --keep-last 12 --keep-minutely 30 --keep-hourly 24 --keep-daily 7 ", "only watches")
 	expect(t, gamma.Sh(setUp), "End the backup to far:/srv/backup every 30s", "is set up")
 	expectState(alpha, fill(alpha, "8M"), "beta")
 	expect(t, alpha.Sh(health+" || test $? = 1"), "The newest state of the backup in far:/srv/backup is") // The votes of a lab are in memory.
 	expect(t, beta.Sh("urbdadm health --json || :"), `"newest": `, `"sender": "beta"`)
-	expect(t, alpha.Sh("urbdadm backup demo --list"), "rule is --keep-last 5 ")
+	expect(t, alpha.Sh("urbdadm backup demo --list"), "retention policy is --keep-last 5 ")
 	alpha.Sh("urbdadm backup demo --check; urbdadm restore demo /srv/own.img; rm /srv/own.img")
 
 	t.Log("The node without a disk knows of it too, and asks its peers if it cannot reach the folder.")

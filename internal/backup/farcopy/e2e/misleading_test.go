@@ -90,7 +90,7 @@ func (w *storm) interruptedRestores() []trouble {
 		{"a restore to a file is killed", isBorne, func() func() {
 			const restore = "urbdadm restore /srv/backup /srv/half.img"
 			refused(w.t, w.far, signalledAt("pwrite64", "KILL")+restore)
-			return func() { expect(w.t, w.far.Sh(restore+"; rm /srv/half.img"), "takes the same state") }
+			return func() { expect(w.t, w.far.Sh(restore+"; rm /srv/half.img"), "takes the same backup") }
 		}},
 		{"a restore to the resource is killed", isBorne, w.inRestore(func(*servicelab.Machine) {})},
 		{"the daemon is killed in a restore", isBorne, w.inRestore(func(m *servicelab.Machine) {
@@ -119,7 +119,7 @@ func (w *storm) inRestore(happen func(*servicelab.Machine)) func() func() {
 				w.t.Fatalf("the state %s is of half a volume", newest.Name())
 			}
 			lab.Eventually(w.t, patience, "the end of the restore", func() error {
-				if text, code := m.TrySh("urbdadm primary demo; " + restore); code != 0 || !strings.Contains(text, "takes the same state") {
+				if text, code := m.TrySh("urbdadm primary demo; " + restore); code != 0 || !strings.Contains(text, "takes the same backup") {
 					return fmt.Errorf("exit code %d: %s", code, text)
 				}
 				return nil

@@ -45,7 +45,7 @@ func TestScheduleToRestic(t *testing.T) {
 
 	t.Log("The site is lost, and far starts anew.")
 	s.cluster.Each((*servicelab.Machine).CutPower)
-	expect(t, far.Sh(startAnew), "is set up, and has the state")
+	expect(t, far.Sh(startAnew), "is set up, and has the backup")
 	expect(t, far.Sh("nbdcopy "+volume+" - | cksum"), want)
 }
 
@@ -116,7 +116,7 @@ func TestSnapshotsInARepositoryOfANode(t *testing.T) {
 	t.Log("The keys outlast a change of the place, and apply gives them to a node that lacks them.")
 	gamma.Sh("urbdadm snapshot demo two --to far:/srv/backup")
 	beta.Sh("rm /var/lib/urbd/places/demo.json")
-	expect(t, alpha.Sh("urbdadm apply demo alpha:/dev/sdb beta:/dev/sdb gamma:/dev/sdb"), "beta now knows the place of the snapshots")
+	expect(t, alpha.Sh("urbdadm apply demo alpha:/dev/sdb beta:/dev/sdb gamma:/dev/sdb"), "beta now knows the destination of the snapshots")
 	expect(t, beta.Sh("urbdadm backup demo --list; urbdadm backup --list restic:/srv/repo"), "snapshot two", "snapshot one")
 	gamma.Sh("urbdadm snapshot demo three --to restic:/srv/repo")
 	expect(t, alpha.Sh("urbdadm destroy demo --dry-run"), "WITHOUT A COPY OF THE PASSWORD")

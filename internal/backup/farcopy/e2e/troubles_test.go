@@ -52,7 +52,7 @@ func (w *storm) troublesOfFolder() []trouble {
 		{"the folder is lost", isFound, w.loseFolder},
 		{"all layers are deleted", isFound, w.deleteLayers},
 		{"the catalog is damaged", isFound, w.damageCatalog},
-		{"a layer rots", isOvercome, func() func() { return w.spoilLayer(true) }},
+		{"a layer is corrupted", isOvercome, func() func() { return w.spoilLayer(true) }},
 		{"a program writes into a layer", isOvercome, func() func() { return w.spoilLayer(false) }},
 	}
 }

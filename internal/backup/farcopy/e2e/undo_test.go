@@ -33,12 +33,12 @@ func TestSnapshotAndRollback(t *testing.T) {
 	for line, said := range map[string]string{
 		"snapshot demo":                       "give a resource and a name",
 		"snapshot demo 17 --to /srv/b":        "begin with a letter",
-		"snapshot demo a":                     "no place for snapshots yet",
+		"snapshot demo a":                     "no destination for snapshots yet",
 		"snapshot demo a --list":              "takes only the resource",
 		"snapshot other a":                    "no resource",
 		"snapshot demo a --to /srv/below/two": "the parent folder /srv/below is missing",
 		"rollback demo":                       "give a resource and a snapshot",
-		"rollback demo a":                     "no place for snapshots yet",
+		"rollback demo a":                     "no destination for snapshots yet",
 	} {
 		refused(t, alpha, "urbdadm "+line, said)
 	}
@@ -49,7 +49,7 @@ func TestSnapshotAndRollback(t *testing.T) {
 	fill(alpha, "4K")
 	alpha.Sh("urbdadm secondary demo")
 	refused(t, gamma, "urbdadm rollback demo bare </dev/null", "was not confirmed")
-	expect(t, gamma.Sh("urbdadm rollback demo bare"), "on beta and so on all nodes", ". 4")
+	expect(t, gamma.Sh("urbdadm rollback demo bare"), "on beta, which replicates them to all nodes", ". 4")
 	expect(t, alpha.Sh("urbdadm primary demo; nbdcopy "+volume+" - | cksum"), before)
 	expect(t, alpha.Sh(`urbdadm view --from demo --state bare -- sh -c 'nbdcopy "$URBD_VIEW" - | cksum'`), before)
 	beta.Sh("mv /srv/own /srv/away")
@@ -79,7 +79,7 @@ func TestSnapshotAndRollback(t *testing.T) {
 		"stays until", "snapshot before-upgrade, whole")
 	expect(t, gamma.Sh(remove), "is deleted")
 	refused(t, gamma, remove, "has no snapshot")
-	expect(t, beta.Sh("urbdadm backup demo --prune"), "States in the folder: 3.")
+	expect(t, beta.Sh("urbdadm backup demo --prune"), "Backups in the folder: 3.")
 	expect(t, alpha.Sh("urbdadm service demo remove --yes; echo demo | urbdadm destroy demo"), "far:/srv/backup")
 	s.cluster.Each(func(m *servicelab.Machine) { m.Sh("! ls /var/lib/urbd/places/*") })
 }

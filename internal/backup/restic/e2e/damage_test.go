@@ -40,7 +40,7 @@ func TestDamagedIndexIsFoundRememberedAndRebuilt(t *testing.T) {
 	s := newSite(t)
 	one, _ := s.twoSnapshots()
 	s.sh(helpers + "restic ls latest >/dev/null; corrupt $(find cache -type f -path '*/index/*' -o -type f -path '*/snapshots/*' -o -type f -path '*/data/*')")
-	s.sh("urbdadm backup r0 --check", "fits its hash")
+	s.sh("urbdadm backup r0 --check", "matches its hash")
 
 	t.Log("The cache has a good copy of the index, and the store cannot take a note.")
 	s.sh(helpers + "rm -r cache; restic ls latest >/dev/null; corrupt $(ls repo/index/* | head -1)")
@@ -105,7 +105,7 @@ func TestForcedBackupIsNotCalledWhole(t *testing.T) {
 	s.twoSnapshots()
 	s.exits(2, helpers+"corrupt $(ls -S repo/data/*/* | head -1); urbdadm backup r0 --check")
 	s.put("said", s.sh("urbdadm backup r0 --force", "may share the corrupt data"))
-	s.sh("! grep 'whole again' said")
+	s.sh("! grep 'intact again' said")
 }
 
 func TestNothingIsPrunedUnchecked(t *testing.T) {
@@ -123,7 +123,7 @@ func TestForgetThatRemovesNothingIsNoticed(t *testing.T) {
 	s.write(0, noise(1, block))
 	s.sh(backUp + " --keep-last 1")
 	s.put("trouble", `echo "$1" >>`+s.dir+`/runs; [ "$1" != forget ] || exit 0`)
-	s.sh(backUp, "has not removed", "States in the repository: 2.")
+	s.sh(backUp, "has not removed", "Backups in the repository: 2.")
 	s.exits(1, backUp+" --prune", "has not removed")
 	s.sh("! grep prune runs")
 }
@@ -170,7 +170,7 @@ func TestDamagedSettingsCostNothing(t *testing.T) {
 	s.write(0, noise(1, block))
 	s.put("trouble", `case "$*" in *urbd-data=*) [ -e `+s.dir+`/settings ] || ls `+s.dir+`/repo/snapshots/* >`+s.dir+`/settings;; esac`)
 	s.sh(backUp + " --keep-last 9; : >trouble; rm -f $(cat settings)")
-	s.sh(backUp+"; urbdadm backup --list $PLACE $KEYS", "States in the repository: 2.", "--keep-last 9")
+	s.sh(backUp+"; urbdadm backup --list $PLACE $KEYS", "Backups in the repository: 2.", "--keep-last 9")
 }
 
 // The packs of the note of the settings belong to no state.

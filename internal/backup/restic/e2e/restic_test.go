@@ -16,7 +16,7 @@ const backUp = "urbdadm backup r0 $PLACE $KEYS"
 func recipe(t *testing.T) string {
 	page, err := os.ReadFile("../../../../docs/backup.md")
 	check(t, err)
-	_, text, _ := strings.Cut(string(page), "\n## Read a state without urbd\n")
+	_, text, _ := strings.Cut(string(page), "\n## Read a backup without urbd\n")
 	_, text, _ = strings.Cut(text, "```sh\n")
 	text, _, _ = strings.Cut(text, "```")
 	return text
@@ -30,7 +30,7 @@ func TestLifeOfARepository(t *testing.T) {
 	s.write(19*mib, bytes.Repeat([]byte("known-plain-text"), 32))
 	first := s.content()
 	s.sh("restic backup --quiet keys")
-	s.sh(backUp+" --keep-last 1", "Read everything", "stored 12 MiB", "States in the repository: 1.")
+	s.sh(backUp+" --keep-last 1", "Read everything", "stored 12 MiB", "Backups in the repository: 1.")
 
 	t.Log("A snapshot reads the one piece that has changed, and the name of the resource then stands for the place.")
 	s.write(mib, noise(2, block))
@@ -48,7 +48,7 @@ func TestLifeOfARepository(t *testing.T) {
 
 	t.Log("Without the notes everything is read, and nothing is new. The rule spares the snapshots, and what urbd has not made.")
 	s.sh("urbdadm down r0; urbdadm up r0; urbdadm wait-connect r0; urbdadm primary r0; urbdadm snapshot r0 before-rollback-1 --delete")
-	s.sh("urbdadm backup r0", "Read everything", "stored 0", "States in the repository: 2.")
+	s.sh("urbdadm backup r0", "Read everything", "stored 0", "Backups in the repository: 2.")
 	s.sh("urbdadm backup r0 --prune; urbdadm backup r0 --list; restic snapshots --path $PWD/keys", "snapshot good, whole", "1 snapshots")
 
 	t.Log("restic is the judge.")
@@ -109,19 +109,19 @@ func TestTroubles(t *testing.T) {
 
 	t.Log("A store that only appends gets its backups.")
 	s.put("trouble", `[ "$1" != forget ] || { echo Fatal: Access Denied >&2; exit 1; }`)
-	s.sh(backUp, "Access Denied", "States in the repository: 2.")
+	s.sh(backUp, "Access Denied", "Backups in the repository: 2.")
 	s.put("trouble", "")
 	s.sh("urbdadm restore $PLACE ./image $KEYS")
 	s.expectFile("image", s.content())
 
-	t.Log("After a damaged pack no state counts as whole, until the repository is mended.")
+	t.Log("After a damaged pack no backup counts as intact, until the repository is repaired.")
 	s.sh(`pack=$(ls -S repo/data/*/* | head -1); cp $pack saved; chmod u+w $pack; printf damage | dd of=$pack bs=1 seek=100 conv=notrunc`)
 	s.exits(2, "urbdadm backup --check $PLACE $KEYS", "volume0/0000000000/0000000000", "--repair")
 	s.sh("urbdadm backup --list $PLACE $KEYS | tee list; ! grep whole list", "damaged")
 	s.exits(2, backUp, "would share the damaged data")
 	s.exits(2, backUp+" --repair", "has found errors")
 	s.sh(`cp saved $(ls -S repo/data/*/* | head -1); ` + backUp + " --repair")
-	s.sh(backUp+"; urbdadm backup --check $PLACE $KEYS", "States in the repository: 1.", "fits its hash")
+	s.sh(backUp+"; urbdadm backup --check $PLACE $KEYS", "Backups in the repository: 1.", "matches its hash")
 }
 
 // What 0.6 has stored has to open for ever. The sample has a snapshot that was pinned and unpinned, and a backup with a new rule.
@@ -196,8 +196,8 @@ func TestSnapshotNamesTheForcedBackup(t *testing.T) {
 	s := newSite(t)
 	check(t, os.CopyFS(s.dir+"/old", os.DirFS("testdata/0.6")))
 	const snapshot = "urbdadm snapshot r0 next --to restic:old $KEYS"
-	said := s.exits(1, "mkdir old/locks; "+snapshot, "Only a backup takes --force")
-	_, advice, _ := strings.Cut(said, "follow the states there, run '")
+	said := s.exits(1, "mkdir old/locks; "+snapshot, "Only 'urbdadm backup' takes --force")
+	_, advice, _ := strings.Cut(said, "follow the backups there, run '")
 	advice, _, _ = strings.Cut(advice, "'")
 	s.sh(advice + " $KEYS; " + snapshot)
 }

@@ -31,7 +31,7 @@ func TestAnotherSenderForgets(t *testing.T) {
 	t.Log("Its lock does not cost a backup all that it has read.")
 	s.put("trouble", `case "$*" in *urbd-state=*) echo >>`+s.dir+`/tries
 		[ $(wc -l <`+s.dir+`/tries) -gt 3 ] || { echo repository is already locked exclusively >&2; exit 1; };; esac`)
-	s.sh(backUp, "Waiting, because", "'restic unlock --remove-all'", "States in the repository: 1.")
+	s.sh(backUp, "Waiting, because", "'restic unlock --remove-all'", "Backups in the repository: 1.")
 
 	t.Log("Data that it forgets before their note are no snapshot.")
 	s.put("trouble", `case "$*" in *urbd-state=*) restic forget latest </dev/null;; esac`)
@@ -65,7 +65,7 @@ func TestSenderLosesItsLockToAPruning(t *testing.T) {
 	s.write(0, noise(4, block))
 	s.put("trouble", `case "$*" in *urbd-state=*) : >`+s.dir+`/trouble
 		urbdadm backup --prune restic:`+s.dir+`/repo --password-file `+s.dir+`/password --env-file `+s.dir+`/keys >&2 </dev/null;; esac`)
-	s.sh("urbdadm snapshot r0 kept --to $PLACE $KEYS; urbdadm backup r0 --check", "fits its hash")
+	s.sh("urbdadm snapshot r0 kept --to $PLACE $KEYS; urbdadm backup r0 --check", "matches its hash")
 }
 
 // Another sender applies the rule while the rollback stores the present data.
@@ -85,7 +85,7 @@ func TestRollbackKeepsItsTarget(t *testing.T) {
 
 	s.put("trouble", `case "$*" in *urbd-state=*) : >`+s.dir+`/trouble; "$0" "$@"; cd `+s.dir+`
 		exec urbdadm backup --prune restic:$PWD/repo --password-file password --env-file keys >&2 </dev/null;; esac`)
-	s.sh(rollback, "now has the state")
+	s.sh(rollback, "now has the backup")
 	s.expectVolume(want)
 	s.sh(list)
 }

@@ -44,7 +44,7 @@ func TestViewNeverShowsRot(t *testing.T) {
 	beta.Rot(0, 20*block)
 	write(t, volume, 20*block, 2, 2*block)
 	if _, err := v.Volumes()[0].ReadAt(make([]byte, block), 20*block); !errors.Is(err, view.ErrOverwritten) {
-		t.Fatalf("a rotten block that was overwritten gives %v", err)
+		t.Fatalf("a corrupt block that was overwritten gives %v", err)
 	}
 	shows(t, v, 21*block, 1, block)
 	check(t, v.Close())
@@ -96,7 +96,7 @@ func punchHole(t *testing.T, n *native.Node, offset int64, length int) {
 // awaitBlocks waits until some blocks of a lower disk are filled with a byte.
 func awaitBlocks(t *testing.T, n *native.Node, with byte, offsets ...int64) {
 	t.Helper()
-	lab.Eventually(t, patience, "the mends", func() error {
+	lab.Eventually(t, patience, "the repairs", func() error {
 		for _, at := range offsets {
 			if !bytes.Equal(n.BlockOnDisk(0, at), filled(with, block)) {
 				return fmt.Errorf("%s has a wrong block at offset %d", n.Name, at)

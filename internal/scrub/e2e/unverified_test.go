@@ -150,7 +150,7 @@ func TestAPowerCutOfAllNodesSpreadsNoRot(t *testing.T) {
 	serves(t, c, 0, mib, pattern(mib, block))
 	awaitOnAllDisks(t, c, 0, pattern(0, filled)) // Nobody has read the other three.
 	awaitHealthy(t, c)
-	c.Each(func(n *native.Node) { awaitChecksums(t, n, "all are learnt", covers(filled)) })
+	c.Each(func(n *native.Node) { awaitChecksums(t, n, "all are backfilled", covers(filled)) })
 }
 
 // The writes that were under way have reached only the disk of the Primary. That disk has done nothing wrong.
@@ -159,10 +159,10 @@ func TestAPowerCutOfAllNodesBlamesNoDisk(t *testing.T) {
 	cutPower(c, func() { put(t, alpha.Disk(0), rotten(1), mib, mib+block, 2*mib) })
 	up(t, c)
 	awaitOnAllDisks(t, c, 0, pattern(0, filled))
-	c.Each(func(n *native.Node) { awaitChecksums(t, n, "all are learnt", covers(filled)) })
+	c.Each(func(n *native.Node) { awaitChecksums(t, n, "all are backfilled", covers(filled)) })
 	alpha.Run("urbdadm", "scrub", r0)
 	c.Each(func(n *native.Node) {
-		awaitChecksums(t, n, "no block counts as rotten", func(c *health.Checksums) bool { return c.Mended == 0 })
+		awaitChecksums(t, n, "no block counts as corrupt", func(c *health.Checksums) bool { return c.Mended == 0 })
 	})
 }
 
@@ -174,7 +174,7 @@ func TestRotOutsideTheLogIsNotServedAfterACrash(t *testing.T) {
 	up(t, c)
 	serves(t, c, 0, 6*mib, pattern(6*mib, block))
 	awaitOnAllDisks(t, c, 0, pattern(0, filled))
-	awaitChecksums(t, alpha, "the block counts as mended", func(c *health.Checksums) bool { return c.Mended == 1 && covers(filled)(c) })
+	awaitChecksums(t, alpha, "the block counts as repaired", func(c *health.Checksums) bool { return c.Mended == 1 && covers(filled)(c) })
 }
 
 // The copy of beta fits its checksum, and alpha has lost its own. But alpha has answered a write that beta has never got.
@@ -183,7 +183,7 @@ func TestAnOlderCopyLosesAlthoughItFits(t *testing.T) {
 	expectNewer := func(t *testing.T, c *native.Cluster) {
 		t.Helper()
 		serves(t, c, 0, mib, newer)
-		c.Each(func(n *native.Node) { awaitChecksums(t, n, "all are learnt", covers(filled)) })
+		c.Each(func(n *native.Node) { awaitChecksums(t, n, "all are backfilled", covers(filled)) })
 		diskHas(t, mib, newer, c.Nodes...)
 		awaitHealthy(t, c)
 	}
@@ -344,7 +344,7 @@ func TestZeroedAndPartlyWrittenBlocksAreChecked(t *testing.T) {
 	serves(t, c, 0, mib, make([]byte, block))
 
 	must(t, volume.Do(native.Write, 0, 2*mib, pattern(2*mib, 512)))
-	awaitChecksums(t, alpha, "the block is learnt", func(c *health.Checksums) bool { return c.Share == 1 })
+	awaitChecksums(t, alpha, "the block is backfilled", func(c *health.Checksums) bool { return c.Share == 1 })
 	put(t, alpha.Disk(0), rotten(1), 2*mib)
 	serves(t, c, 0, 2*mib, pattern(2*mib, block))
 }
@@ -430,7 +430,7 @@ func TestDamagedChecksumsAreLearntAgain(t *testing.T) {
 			put(t, alpha.Disk(0), rotten(2), 3*mib)
 			serves(t, c, 0, 3*mib, pattern(3*mib, block))
 			awaitFinding(t, alpha, health.DiskErrors, "Damaged blocks of the checksums themselves: 1.")
-			awaitChecksums(t, alpha, "all are learnt", func(c *health.Checksums) bool { return c.Damaged == 1 && covers(filled)(c) })
+			awaitChecksums(t, alpha, "all are backfilled", func(c *health.Checksums) bool { return c.Damaged == 1 && covers(filled)(c) })
 			awaitOnAllDisks(t, c, 0, pattern(0, filled))
 		})
 	}

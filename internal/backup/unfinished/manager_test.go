@@ -186,7 +186,7 @@ func TestKeeper_ADamagedFileCountsAsUnfinished(t *testing.T) {
 		settle(b)
 		b.expect(true, "with a damaged file")
 		connect(a, b, true)
-		a.expect(false, "beside a node in doubt")
+		a.expect(false, "beside a node that cannot read its record")
 		b.boot()
 		b.expect(false, "after the peer has told")
 	})

@@ -73,7 +73,7 @@ func TestRotBelowEitherOfTwoDisks(t *testing.T) {
 	l.expectEqualDisks()
 	l.Nodes[2].Run("urbdadm", "secondary", r0)
 
-	t.Log("A crash of the Primary, whose resync has the rotten blocks")
+	t.Log("A crash of the Primary, whose resync has the corrupt blocks")
 	l.promote(0)
 	write(t, l.Cluster, 0, stillAt, l.still[:block]) // That puts their extent into the activity log.
 	for _, n := range l.WithDisk() {
@@ -167,7 +167,7 @@ func (l *rotLab) expectBackup(n *native.Node) {
 
 func (l *rotLab) awaitMends(offsets []int64) {
 	l.t.Helper()
-	lab.Eventually(l.t, patience, "the mends", func() error {
+	lab.Eventually(l.t, patience, "the repairs", func() error {
 		for _, n := range l.WithDisk() {
 			for _, at := range offsets {
 				if !bytes.Equal(n.BlockOnDisk(0, at), l.still[at-stillAt:][:block]) {
