@@ -194,7 +194,7 @@ func (c *Connection) lacksData() bool {
 	return slices.ContainsFunc(c.PeerDevices, func(p PeerDevice) bool { return p.Info.DiskState != genl.UpToDate })
 }
 
-// remark adds a warning to the answer of a command that was carried out.
+// remark appends text to the answer of a command that has succeeded, if applies is true.
 func remark(r Result, applies bool, text string) Result {
 	if applies && r.Succeeded() {
 		r.Info = append(r.Info, text)

@@ -25,8 +25,8 @@ type (
 	Path = genl.PathParms
 )
 
-// Result is the answer to a request: DRBD's return code and lines that say why.
-// The zero Result is no answer; use OK, Fail or Refuse.
+// Result is the answer to a request: DRBD's return code and lines that say why. The zero Result is not a valid answer;
+// use OK, Code or Fail.
 type Result struct {
 	Code genl.RetCode
 	Info []string
@@ -143,7 +143,8 @@ type PeerDeviceBackend interface {
 // NewPeerDeviceConf returns the defaults of a peer device.
 func NewPeerDeviceConf() PeerDeviceConf { return peerDeviceDefaults() }
 
-// Each snapshot needs them for each peer device, and the table is slow to read.
+// peerDeviceDefaults caches the defaults. Each snapshot needs them for each peer device, and the option table is slow
+// to read.
 var peerDeviceDefaults = sync.OnceValue(func() (c PeerDeviceConf) {
 	genl.PeerDeviceOptions.SetDefaults(&c)
 	return c

@@ -11,10 +11,10 @@ import (
 	"github.com/urbd/urbd/internal/pause"
 )
 
-// callerInterval is how often it is looked whether somebody still waits for an answer.
+// callerInterval is the time between two checks of whether the sender of a request still waits for its answer.
 const callerInterval = 100 * time.Millisecond
 
-// whileAlive is a context that ends with a process that has sent a request.
+// whileAlive returns a context that ends when the process that has sent a request ends.
 func whileAlive(ctx context.Context, pid int32) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	go func() {
@@ -30,8 +30,8 @@ func whileAlive(ctx context.Context, pid int32) (context.Context, context.Cancel
 	return ctx, cancel
 }
 
-// callerGone goes by the caller's socket where there is one, because the pid of a request may be a
-// number of another pid namespace. Pid 0 is a process that we can't see.
+// callerGone reports whether the sender of a request has ended. It checks the sender's socket if there is one, because
+// the pid of a request may belong to another pid namespace. Pid 0 is a process that the daemon cannot see.
 func callerGone(ctx context.Context, pid int32) bool {
 	if gone, known := netlink.SenderGone(ctx); known {
 		return gone

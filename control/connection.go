@@ -13,7 +13,7 @@ import (
 	"github.com/urbd/urbd/internal/digests"
 )
 
-// newPeer: a peer that exists is ERR_INVALID_REQUEST in DRBD's words.
+// newPeer adds a connection. As in DRBD, a peer that exists already is refused with ERR_INVALID_REQUEST.
 func (q *request) newPeer() Result {
 	if q.res.Connection(q.id.PeerNodeID) != nil {
 		return Fail(genl.ErrInvalidRequest, "peer connection already exists")
@@ -45,8 +45,8 @@ func checkNewNetConf(c *NetConf) Result {
 
 func (q *request) peer() Peer { return Peer{q.res.Name, q.id.PeerNodeID} }
 
-// Digests that an option may name, also by a driver of the kernel (sha1-generic): all
-// that the backend has. An HMAC of a CRC there is none.
+// These are the digests that an option may name, also by the name of a kernel driver such as sha1-generic. KeyedDigests
+// are those that an HMAC can use, which excludes the CRCs.
 var (
 	KeyedDigests = []string{"md5", "sha1", "sha224", "sha256", "sha384", "sha512", "sha3-224", "sha3-256", "sha3-384", "sha3-512"}
 	Digests      = append([]string{"crc32c", "crc32", "crct10dif"}, KeyedDigests...)
@@ -77,7 +77,7 @@ func CheckNetOptions(values map[string]string) error {
 	return nil
 }
 
-// checkNetConf finds values that are fine each and wrong together.
+// checkNetConf refuses values that are valid one by one, and wrong together.
 func checkNetConf(c *NetConf) Result {
 	switch {
 	case c.TLS && c.Name == "":
@@ -112,7 +112,7 @@ func knownDigest(list []string, name string) bool {
 	return name == "" || slices.Contains(list, digests.Algorithm(name))
 }
 
-// delPeer disconnects first.
+// delPeer disconnects a peer, and then removes its connection.
 func (q *request) delPeer() Result {
 	if r := q.disconnect(); !r.Succeeded() {
 		return r
@@ -147,8 +147,8 @@ func (q *request) pathParms() (Path, Result) {
 	return p, OK()
 }
 
-// newPath: two peers may share our address and port if theirs differ, but no two
-// paths may have both ends in common.
+// newPath adds a path. Two peers may share the local address and port if theirs differ, but no two paths may have both
+// ends in common.
 func (q *request) newPath() Result {
 	p, r := q.pathParms()
 	if !r.Succeeded() {

@@ -20,7 +20,7 @@ import (
 type Control struct {
 	backend Backend
 	finder  Finder
-	lost    func(error) // told about events that could not be sent
+	lost    func(error) // It is called for each event that could not be sent.
 
 	mu    sync.Mutex
 	locks map[string]*resourceLock // by resource name
@@ -55,8 +55,7 @@ func (c *Control) listening(s *netlink.Server, err error) error {
 	return nil
 }
 
-// Port returns the admin socket, the caller's to close. While it is open nobody else
-// can have the port.
+// Port returns the admin socket, which the caller has to close. While it is open nobody else can bind the port.
 func (c *Control) Port() (*os.File, error) { return c.server.Port() }
 
 // Lend lets tools of other network namespaces in by a socket in the run directory, until the
@@ -70,8 +69,7 @@ func (c *Control) Serve(ctx context.Context) error {
 	return c.server.Serve(ctx)
 }
 
-// publish multicasts a batch; what belongs to different resources are batches of
-// their own.
+// publish multicasts a batch of events. It splits the batch so that each part concerns one resource.
 func (c *Control) publish(batch []Event) {
 	for len(batch) > 0 && !c.ended.Load() {
 		n := 1
@@ -112,11 +110,11 @@ func (c *Control) Do(ctx context.Context, from netlink.Peer, m *genl.Message) (*
 	return reply, nil
 }
 
-// A request on its way. The objects are those that the command needs.
+// request is a request that is being answered. res, dev, conn and pd are set as far as its command needs them.
 type request struct {
 	*Control
 	ctx   context.Context
-	pid   int32 // of who asks
+	pid   int32 // The process that has sent the request.
 	m     *genl.Message
 	id    genl.CfgContext
 	minor uint32
@@ -127,11 +125,11 @@ type request struct {
 	conn *Connection
 	pd   *PeerDevice
 
-	broken error // a message that cannot be understood: a netlink error
+	broken error // It is set if the message is malformed, and becomes a netlink error.
 }
 
-// run answers under the lock of the resource if the request changes it. Which one a minor
-// belongs to is asked before, and the resource is looked at once nobody can change it.
+// run answers a request, under the lock of its resource if the request changes that. It finds the resource of a minor
+// before it takes the lock, and reads the resource's state only afterwards.
 func (q *request) run(h handler) (Result, error) {
 	if err := q.m.CheckTop(); err != nil {
 		return decodeResult(err)
@@ -253,7 +251,8 @@ func (q *request) decoded(err error) Result {
 	return r
 }
 
-// decodeResult tells what DRBD has a code for from what is no message at all.
+// decodeResult turns an error of decoding into DRBD's return code. It also returns the error if the whole message is
+// malformed.
 func decodeResult(err error) (Result, error) {
 	field, isField := errors.AsType[*genl.AttrError](err)
 	_, isMandatory := errors.AsType[*genl.MandatoryError](err)

@@ -10,7 +10,7 @@ const (
 	maxVolume = 65534
 )
 
-// newMinor: repeating it with the same mapping succeeds.
+// newMinor adds a volume. Repeating the command with the same minor and volume number succeeds.
 func (q *request) newMinor() Result {
 	switch {
 	case q.minor > maxMinor:
@@ -125,7 +125,7 @@ func (q *request) detach() Result {
 	if r := q.get(genl.DetachOptions, &p); !r.Succeeded() {
 		return r
 	}
-	ctx, cancel := whileAlive(q.ctx, q.pid) // the disk may hang: it then goes later, and keeps no other command waiting
+	ctx, cancel := whileAlive(q.ctx, q.pid) // The disk may hang. The detach then completes later, and keeps no other command waiting.
 	defer cancel()
 	return q.backend.Detach(ctx, q.dev.Minor, p)
 }

@@ -98,8 +98,8 @@ func differs(a, b *Event) bool {
 		return a.Established != b.Established
 	default:
 		was, is := a.PeerDevice, b.PeerDevice
-		equal := was.Stats.OutOfSync != 0 && is.Stats.OutOfSync == 0 // also by what both got from a third node
-		stability := was.Stats.UUIDFlags != is.Stats.UUIDFlags       // may_promote goes by it
+		equal := was.Stats.OutOfSync != 0 && is.Stats.OutOfSync == 0 // Writes that both nodes got from a third one can also bring this about.
+		stability := was.Stats.UUIDFlags != is.Stats.UUIDFlags       // may_promote depends on it.
 		return was.Info != is.Info || stability || equal || is.Info.ReplState.Syncing() && was.Stats != is.Stats
 	}
 }

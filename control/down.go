@@ -37,7 +37,7 @@ type downStep struct {
 	undo   func() Result // It is nil for the removal of an object, which comes after all that can be refused.
 }
 
-// takeBack undoes steps, the last one first. It returns a line for the administrator if that fails.
+// rollBack undoes steps, the last one first. It returns a line for the administrator if that fails.
 func takeBack(steps []downStep) []string {
 	const advice = "The resource is partly down. Repeat the command, or bring it up again with 'urbdadm adjust'."
 	for _, step := range slices.Backward(steps) {

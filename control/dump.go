@@ -16,8 +16,9 @@ type dumper struct {
 	withFacts bool
 }
 
-// publishing is a Backend whose events are differences of snapshots. A listener has to begin with one
-// of those: a state that came and went between two would stay with it for good.
+// publishing is a Backend whose events are the differences between its own snapshots. A listener has to begin with one
+// of those snapshots. If it began with a state that came and went between two of them, no event would ever correct that
+// state.
 type publishing interface {
 	Published(name string, between func()) []Resource
 }
@@ -50,7 +51,7 @@ func (c *Control) Dump(_ context.Context, from netlink.Peer, m *genl.Message, se
 			return d.initialState(tree, last)
 		}
 	}
-	count() // before the snapshot: what it includes is never seen as news
+	count() // This comes before the snapshot, so that a listener skips only events that the snapshot includes.
 	var tree []Resource
 	if id.ResourceName == "" {
 		tree = c.backend.Snapshot()

@@ -17,7 +17,7 @@ type examiner interface {
 	Examine(name string) []Resource
 }
 
-// folderExaminer is a Backend that can judge the folder of its votes while it has no resource.
+// folderExaminer is a Backend that can check the folder of its votes while it has no resource.
 type folderExaminer interface {
 	ExamineVoteFolder() genl.ResourceFacts
 }

@@ -6,20 +6,20 @@ import (
 	"github.com/urbd/urbd/control/genl"
 )
 
-// Finder is what a Backend with many resources has besides: it answers for one without
-// asking the others. Control takes a Snapshot each time where there is none.
+// Finder is an optional interface of a Backend with many resources. It answers for one resource without asking the
+// others. Without it, Control takes a whole Snapshot for each request.
 type Finder interface {
 	// Find is what Snapshot has of one resource, nil if there is none of that name.
 	Find(name string) *Resource
-	// OwnerOf returns the resource that has a minor, and the device: its numbers and its
-	// disk's options, no states. "" and nil: nobody has it.
+	// OwnerOf returns the resource that has a minor, and the device with its numbers and options but without states. It
+	// returns "" and nil if no resource has the minor.
 	OwnerOf(minor uint32) (resource string, d *Device)
 	// Listening returns the resources with a path from a local address, in the order of
 	// Snapshot: their names, and their connections with peers and paths.
 	Listening(at genl.Addr) []Resource
 }
 
-// finderOf is the backend's own, or one that looks through snapshots.
+// finderOf returns the backend's own Finder, or else one that searches snapshots.
 func finderOf(b Backend) Finder {
 	if f, ok := b.(Finder); ok {
 		return f

@@ -2,8 +2,8 @@ package control
 
 import "github.com/urbd/urbd/control/genl"
 
-// A handler answers one command. names: it hands out names, minors or addresses
-// that must be unique over all resources.
+// A handler answers one command. names is true if the command hands out names, minors or addresses that must be unique
+// over all resources.
 type handler struct {
 	do    func(*request) Result
 	names bool

@@ -10,8 +10,8 @@ import (
 // maxNodeID is DRBD_NODE_ID_MAX - 1.
 const maxNodeID = 31
 
-// newResource: an existing resource is left as it is, which counts as success if
-// its node id is the same.
+// newResource adds a resource. An existing resource is left as it is, which counts as success if its node id is the
+// same.
 func (q *request) newResource() Result {
 	name := q.id.ResourceName
 	if why := badResourceName(name); why != "" {
@@ -133,9 +133,9 @@ func (q *request) forgetPeer() Result {
 	return q.backend.ForgetPeer(q.ctx, peer)
 }
 
-// keyKeeper is a Backend that recognises its peers by their keys.
+// keyForgetter is a Backend that recognises its peers by their keys.
 type keyKeeper interface {
-	// ForgetKey has a resource take the next machine that connects for a peer.
+	// ForgetKey has a resource accept the next machine that connects as a peer.
 	ForgetKey(ctx context.Context, p Peer) Result
 }
 

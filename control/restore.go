@@ -12,27 +12,29 @@ import (
 // Restore is the last restore of a backup into a resource. The same JSON is in the facts, in the notes between daemons and
 // in a file on each node with a disk.
 type Restore struct {
-	// Turn orders the versions of this record. It is 0 if there has been no restore.
+	// Version orders the versions of this record. It is 0 if there has been no restore.
 	Turn int64 `json:"turn,omitempty"`
-	// Volumes have only a part of the state. There are none once the restore has ended, or has been given up.
+	// Volumes lists the volumes that have only a part of the backup. It is empty once the restore has ended, or has
+	// been given up.
 	Volumes []int `json:"volumes,omitempty"`
 
 	Node   string `json:"node,omitempty"`    // Where the command was given.
-	Folder string `json:"folder,omitempty"`  // [HOST:]FOLDER, as that node reaches it.
-	State  string `json:"state,omitempty"`   // The name of the state.
-	Holder string `json:"holder,omitempty"`  // The name under which the folder holds the state, if it does.
+	Folder string `json:"folder,omitempty"`  // The backup destination, as that node reaches it.
+	State  string `json:"state,omitempty"`   // The name of the backup.
+	Holder string `json:"holder,omitempty"`  // The name under which the backup is pinned at its destination, if it is.
 	IsPart bool   `json:"is-part,omitempty"` // The command has named one volume of several.
-	// LeavesFolder says that the restore writes nothing into the folder, which belongs to another site.
+	// IsDestinationReadOnly says that the restore writes nothing to the destination, which belongs to another site.
 	LeavesFolder bool `json:"leaves-folder,omitempty"`
 
-	// Doubt says why this node does not know whether a restore is unfinished. It is neither stored nor taken from a peer.
+	// WhyUnknown says why this node does not know whether a restore is unfinished. It is neither stored nor taken from
+	// a peer.
 	Doubt string `json:"doubt,omitempty"`
 }
 
-// IsUnfinished reports whether a volume must not be taken for whole.
+// IsUnfinished reports whether any volume may have only a part of the backup.
 func (r Restore) IsUnfinished() bool { return len(r.Volumes) > 0 || r.Doubt != "" }
 
-// Has reports whether this volume must not be taken for whole.
+// Has reports whether this volume may have only a part of the backup.
 func (r Restore) Has(volume int) bool { return slices.Contains(r.Volumes, volume) || r.Doubt != "" }
 
 // Refusal says why nobody may use the resource, and what to do. It is for a restore that is unfinished.
@@ -64,7 +66,7 @@ func (r *Resource) Restore() (f RestoreFacts) {
 
 // restoreKeeper is a Backend that remembers restores. Its methods return at once.
 type restoreKeeper interface {
-	// SetRestore makes next the version that follows the one whose Turn it has.
+	// SetRestore stores next as the new record. next.Version has to be that of the record which it replaces.
 	SetRestore(resource string, next Restore) Result
 	// AdmitRestorer lets clients of the NBD sockets in for a few seconds although a restore is unfinished, or ends that.
 	AdmitRestorer(resource string, admits bool) Result

@@ -19,11 +19,12 @@ type Scrubs struct {
 	Latest *Scrub `json:"latest,omitempty"`
 	// Complete is the last scrub that has compared every block on all configured disks.
 	Complete *Scrub `json:"complete,omitempty"`
-	// Errand is the last --undo, --bring-back, --give-up, or --keep of a range.
+	// OneOff is the last one-off job: an --undo, --bring-back, --give-up, or --keep of a range.
 	Errand *Scrub `json:"errand,omitempty"`
 }
 
-// LastSaved returns where the blocks are that the last repair has overwritten. That may have been an errand.
+// LastSaved returns where the blocks are saved that the last repair has overwritten. That repair may have been a
+// one-off job.
 func (all Scrubs) LastSaved() (last ScrubSaved) {
 	for _, s := range []*Scrub{all.Errand, all.Latest} {
 		if s == nil || s.Saved.ID < last.ID {
@@ -56,7 +57,8 @@ const (
 	ScrubFinished ScrubState = "finished" // It has reached the end.
 )
 
-// ScrubOptions say what an administrator has asked for. The zero value compares, and mends unreadable sectors.
+// ScrubOptions say what an administrator has asked for. The zero value compares the replicas, and rewrites unreadable
+// sectors.
 type ScrubOptions struct {
 	Repair bool   `json:"repair,omitempty"` // A majority of all configured disks wins.
 	Keep   *uint8 `json:"keep,omitempty"`   // The copy of this node wins. With Undo it is the copy that comes back.
@@ -92,7 +94,7 @@ type ScrubBringBack struct {
 	IsReversed bool  `json:"is-reversed,omitempty"` // The copy of the resync's source comes back.
 }
 
-// ScrubPlace is a byte of a resource.
+// ScrubPosition is a byte offset in one volume of a resource.
 type ScrubPlace struct {
 	Volume uint32 `json:"volume"`
 	Offset uint64 `json:"offset"`
@@ -134,10 +136,10 @@ type Scrub struct {
 // ScrubChecksums is the part of the stored checksums in a scrub.
 type ScrubChecksums struct {
 	Nodes   uint32 `json:"nodes"`             // The nodes whose disks keep checksums.
-	Learnt  uint64 `json:"learnt,omitempty"`  // The bytes of the ranges in which a disk has learnt some.
+	Learnt  uint64 `json:"learnt,omitempty"`  // The bytes of the ranges in which a disk has got checksums that it lacked.
 	Lacking uint64 `json:"lacking,omitempty"` // The bytes of the ranges in which the copies are equal, and a disk still lacks some.
 
-	Mended   uint64 `json:"mended,omitempty"`    // Those of Scrub.Mended in which a copy failed its checksum.
+	Mended   uint64 `json:"mended,omitempty"`    // Those of Scrub.Rewritten in which a copy failed its checksum.
 	MendedOn uint32 `json:"mended-on,omitempty"` // The nodes that had those copies.
 }
 

@@ -18,8 +18,8 @@ const examinePatience = 9 * time.Second
 // ErrSilent says that a daemon runs and has not answered.
 var ErrSilent = errors.New("the daemon runs, but does not answer")
 
-// Examine connects to the daemon and does LoadFacts. It is for programs that judge the daemon, and
-// therefore must not hang with it: it returns ErrSilent if the daemon is stopped or stuck.
+// Examine connects to the daemon and does LoadFacts. It is for programs that monitor the daemon, and therefore must not
+// hang with it: it returns ErrSilent if the daemon is stopped or stuck.
 func Examine(name string) (*Tree, error) { return examineWithin(name, examinePatience) }
 
 func examineWithin(name string, patience time.Duration) (tree *Tree, err error) {

@@ -10,7 +10,7 @@ import (
 	"github.com/urbd/urbd/control/netlink"
 )
 
-// A daemon that has its port and reads nothing, as after SIGSTOP, does not hang those who judge it.
+// A daemon that has its port and reads nothing, as after SIGSTOP, does not hang the programs that monitor it.
 func TestExamineGivesUpOnASilentDaemon(t *testing.T) {
 	controltest.Isolate(t)
 	server, err := netlink.Listen(control.New(&controltest.Fake{}, func(err error) { t.Error(err) }))

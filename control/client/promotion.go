@@ -18,8 +18,8 @@ const (
 	scoreMost     = 99    // cap of both counts
 )
 
-// PromotionOf: a node may promote if every volume has an UpToDate replica that is
-// stable and nobody is Primary. The score does not ask who is Primary.
+// PromotionOf computes may_promote and promotion_score. A node may promote if no node is Primary, and every volume has
+// an UpToDate replica that is stable. The score does not depend on which node is Primary.
 func PromotionOf(r *control.Resource) Promotion {
 	if len(r.Devices) == 0 || r.Info.FailIO {
 		return Promotion{}

@@ -1,4 +1,4 @@
-// Package client reads all that the daemon has.
+// Package client reads the daemon's resources, with their options, states and facts, through the admin socket.
 package client
 
 import (
@@ -12,7 +12,7 @@ import (
 	"github.com/urbd/urbd/internal/release"
 )
 
-// Tree is what the daemon has, put together from its dumps.
+// Tree has the daemon's resources, put together from its dumps.
 type Tree struct {
 	Resources []control.Resource
 	ofNode    genl.ResourceFacts       // What a daemon without resources has said of the folder of its votes.
@@ -24,7 +24,7 @@ type rawKey struct {
 	id  genl.CfgContext
 }
 
-// Sent reports whether the daemon told field of nest for an object.
+// Sent reports whether the daemon's message about an object had this field of this nest.
 func (t *Tree) Sent(cmd genl.Command, id genl.CfgContext, nest genl.Nest, field uint16) bool {
 	m := t.raw[rawKey{cmd, id}]
 	return m != nil && m.HasField(nest, field)
@@ -55,8 +55,9 @@ func Load(client *netlink.Client, name string) (*Tree, error) {
 	return tr, nil
 }
 
-// LoadFacts is Load with the Facts of all objects, from a single look at each resource. It returns a *release.Refusal
-// if the daemon is more than one release away. Load does not, so that DRBD's commands can still take such a daemon down.
+// LoadFacts is Load with the Facts of all objects, from a single snapshot of each resource. It returns a
+// *release.Refusal if the daemon is more than one release away. Load does not, so that DRBD's commands can still take
+// such a daemon down.
 func LoadFacts(client *netlink.Client, name string) (*Tree, error) {
 	return loadAtOnce(client, genl.CmdGetFacts, name)
 }

@@ -192,8 +192,8 @@ func (l *lexer) scan() token {
 	}
 }
 
-// stranger steps over a character that starts no token, and describes it. Some come
-// with text that was copied from a page.
+// badCharacter steps over a character that starts no token, and describes it. Such characters often come with text that
+// was copied from a web page.
 func (l *lexer) stranger() string {
 	r, n := utf8.DecodeRuneInString(l.src[l.off:])
 	l.off += n

@@ -178,7 +178,7 @@ func (v *Volume) stack(pos Pos, lower *Resource) {
 		Then("Add volume %d to %s, or remove it here.", v.VNR, lower.Name))
 }
 
-// complete fills in what may be left out and insists on the rest.
+// complete fills in the defaults of a volume, and fails if a required statement is missing.
 func (v *Volume) complete(pos Pos, res *Resource, h *Host) {
 	if v.Minor < 0 {
 		fail(pos, refusal.Because("in resource %s, on %s { ... }: 'device' keyword missing.", res.Name, h.Name).

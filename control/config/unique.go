@@ -54,8 +54,8 @@ func (u registry) volume(name string, h *Host, v *Volume) {
 		return
 	}
 	disk := "disk:" + name + ":" + v.Disk
-	if first, used := u.first["disk"+disk]; used && v.hostsDisk { // drbdadm takes it
-		// Only that host hears of it: programs write one placeholder for the disks of all peers.
+	if first, used := u.first["disk"+disk]; used && v.hostsDisk { // drbdadm accepts this.
+		// Only that host gets the warning, because some programs write one placeholder for the disks of all peers.
 		text := "disk " + v.Disk + " of " + name + " is used already, at " + first.String() + ": only one of the volumes can attach it at a time"
 		*u.warnings = append(*u.warnings, hostWarning{Warning{pos, text}, name})
 	} else {

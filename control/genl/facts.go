@@ -5,8 +5,8 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// The sets of this file are urbd's own. They explain the states that DRBD's sets report, and are
-// sent only in answer to CmdGetFacts. Amounts are in sectors, and dates in seconds since 1970.
+// The sets of this file are urbd's own. They explain the states that DRBD's sets report, and are sent only in answer to
+// CmdGetFacts. Amounts are in sectors, and dates in seconds since 1970.
 
 // ResourceFacts explain the state of a resource.
 type ResourceFacts struct {
@@ -122,7 +122,8 @@ type DeviceFacts struct {
 	// since. UnreadableCount counts all such ranges.
 	Unreadable      [32]uint64 `nla:"19,unreadable,omitzero"`
 	UnreadableCount uint32     `nla:"20,unreadable_count"`
-	// BadPlaces says at how many places the disk has failed to read within a day, whether or not they are mended.
+	// BadLocations counts the locations that the disk has failed to read within a day, whether or not they are
+	// repaired.
 	BadPlaces uint32 `nla:"21,bad_places"`
 
 	// Confirmed says that this node is Primary, and that a majority of the voters has confirmed that in answer to a
@@ -133,16 +134,17 @@ type DeviceFacts struct {
 	// AbsentDisksAreExcused says that each other disk is connected, has left as Outdated, or was declared gone by force.
 	AbsentDisksAreExcused bool `nla:"26,absent_disks_are_excused"`
 
-	// HasSums says that the disk keeps checksums. SumsKnown is how much data has one, and SumsUnlearnt how much has none
-	// or only a hint. Both are too low unless SumsAreCounted.
+	// HasChecksums says that the disk keeps checksums. ChecksumsKnown is how much data has a trusted one, and
+	// ChecksumsMissing how much has none or an untrusted one. Both are too low unless ChecksumsAreCounted.
 	HasSums        bool   `nla:"48,has_sums"`
 	SumsAreCounted bool   `nla:"49,sums_are_counted"`
 	SumsKnown      uint64 `nla:"50,sums_known"`
 	SumsUnlearnt   uint64 `nla:"51,sums_unlearnt"`
 	// Mismatches counts how often a read has met a block that fails its checksum.
 	Mismatches uint64 `nla:"52,mismatches"`
-	// These four outlast a reboot, and belong to the disk's meta data. They count its mended blocks that were wrong and that were
-	// unreadable, and the damaged blocks of its checksums. LastFault is when one of them has grown, in seconds since 1970.
+	// These four outlast a reboot, and belong to the disk's meta data. They count its repaired blocks that were corrupt
+	// and that were unreadable, and the damaged blocks of its checksums. LastFault is when one of the counts last grew,
+	// in seconds since 1970.
 	MendedRot        uint64 `nla:"53,mended_rot"`
 	MendedUnreadable uint64 `nla:"70,mended_unreadable"`
 	DamagedSums      uint64 `nla:"71,damaged_sums"`
@@ -227,7 +229,7 @@ type PeerDeviceFacts struct {
 	// CutVerifyBegun is when the last verify with the peer began, if it did not reach its end; otherwise it is 0.
 	CutVerifyBegun uint64 `nla:"11,cut_verify_begun"`
 
-	// These three tell of the last verify with the peer in the life of this daemon, while no verify runs.
+	// These three describe the last verify with the peer since this daemon started, while no verify runs.
 	VerifyIsThrough bool   `nla:"12,verify_is_through"` // This node began it, and it has reached its end.
 	VerifyFound     uint64 `nla:"13,verify_found"`      // What it has found to differ.
 	VerifySkipped   uint64 `nla:"14,verify_skipped"`    // What it could not compare.

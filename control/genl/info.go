@@ -68,8 +68,8 @@ type DeviceStatistics struct {
 	Socket string `nla:"64,dev_socket,max=128"`
 	// RefusedWrites counts the writes that a Secondary has refused. It is urbd's own.
 	RefusedWrites uint64 `nla:"65,dev_refused_writes"`
-	// Promise says which guarantees the volume has: "urbd", "drbd" or "none". NoRecord says why it is
-	// "drbd". Both are urbd's own.
+	// Guarantee says which guarantees the volume has: "urbd", "drbd" or "none". NoRecord says why it is "drbd". Both
+	// are urbd's own.
 	Promise  string `nla:"66,dev_promise,max=16"`
 	NoRecord string `nla:"67,dev_no_record,max=128"`
 }

@@ -1,11 +1,11 @@
 package genl
 
-// LatencyWords is the length of a histogram: how many took less than 33 µs (1<<15 ns), 66 µs
-// and so on, each bucket ending at twice the time of the one before; in the last but one word
-// how many took longer than that; in the last one the sum of all, in ns.
+// LatencyWords is the length of a histogram. The first word counts the requests that took less than 33 µs (1<<15 ns),
+// and each further bucket ends at twice the time of the one before. The last but one word counts all slower requests,
+// and the last word is the sum of all latencies in ns.
 const LatencyWords = 20
 
-// LatencyBounds returns where the buckets end that have an end, in seconds.
+// LatencyBounds returns the upper bounds of the buckets in seconds, except for the last bucket, which has none.
 func LatencyBounds() []float64 {
 	var all []float64
 	for i := range LatencyWords - 2 {

@@ -31,7 +31,7 @@ type Option struct {
 	Unit     string   // what drbdsetup prints as the unit
 	Symbols  []Symbol // Handler, NumericOrSymbol
 	Fixed    bool     // cannot be changed later with *-options
-	IsIdle   bool     // urbd takes it, and does not act on it yet
+	IsIdle   bool     // urbd accepts the option, and does not act on it yet.
 	Help     string   // what it does; "" for those of single commands
 }
 

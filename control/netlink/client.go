@@ -29,7 +29,7 @@ var (
 // probeEvery is how often a waiting client asks whether the daemon still lives.
 const probeEvery = time.Second
 
-// impostorAfter is how long nothing may come before a client looks whose the port is.
+// ownerCheckDelay is how long a client waits for any frame before it checks which process has the daemon's port.
 const impostorAfter = 5 * time.Second
 
 // Client is a tool's end. It is not safe for concurrent use; only Interrupt and
@@ -70,7 +70,7 @@ func dial(port uint32) (*Client, error) {
 
 // greet shows our rights, and finds out whether a daemon is there. If none is, it closes c.
 func (c *Client) greet() (*Client, error) {
-	_ = c.sock.join(proofGroup) // who lacks CAP_NET_ADMIN may still look
+	_ = c.sock.join(proofGroup) // A caller without CAP_NET_ADMIN may still read the state.
 	if err := c.probe(); err != nil {
 		_ = c.Close()
 		if errors.Is(err, unix.ECONNREFUSED) {
@@ -188,7 +188,7 @@ func (c *Client) unicast() (frame, error) {
 				}
 			}
 		case err == ErrOverrun:
-			c.lost = true // answers are not: their sender waits for room
+			c.lost = true // Only events are lost. The daemon retries an answer until the buffer has space.
 		case err != nil:
 			return frame{}, err
 		case in.group != 0:

@@ -24,7 +24,7 @@ func (e *PortTaken) Error() string {
 	return fmt.Sprintf("netlink port %#x is taken by process %d (%s) of uid %d: stop it first", e.Port, e.PID, processName(e.PID), e.UID)
 }
 
-// Stranger reports whether it is no daemon that has the port: those are root's.
+// Stranger reports whether the process that has the port cannot be a daemon, because it does not run as root.
 func (e *PortTaken) Stranger() bool { return e.PID != 0 && e.UID != 0 }
 
 func portTaken(port uint32) error {
@@ -57,8 +57,8 @@ func portOwner(port uint32) int {
 	return 0
 }
 
-// checkOwner fails if a process that is not root's has the port. Who may not see that
-// hears of nothing.
+// checkOwner fails if a process that does not run as root has the port. It returns nil if the caller may not see that
+// process.
 func checkOwner(port uint32) error {
 	pid := portOwner(port)
 	if pid == 0 {

@@ -112,8 +112,7 @@ func (s *Server) Close() error {
 	return s.sock.close()
 }
 
-// datagram takes the frames of a datagram. What comes by multicast or from the
-// kernel is nobody's request.
+// datagram handles the frames of a datagram. It ignores what comes by multicast or from the kernel.
 func (s *Server) datagram(ctx context.Context, d datagram) {
 	if d.group != 0 || d.port == 0 || d.uid == nobody {
 		return
@@ -219,8 +218,8 @@ func (s *Server) reply(port uint32, f frame) error {
 	return s.sock.send(port, f.bytes())
 }
 
-// refuse answers from the goroutine that reads: who does not read has no answer, and
-// keeps nobody waiting.
+// refuse answers from the goroutine that reads requests. It does not wait, so a client that does not read gets no
+// answer and delays nobody.
 func (s *Server) refuse(f frame, why *Error) {
 	_ = s.sock.sendOnce(f.port, 0, errorFrame(f, why).bytes())
 }

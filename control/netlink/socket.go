@@ -119,7 +119,7 @@ func receiveOnce(fd int, buf, oob []byte) (datagram, error) {
 	}
 }
 
-// nobody is the uid of a frame without credentials: it may do nothing.
+// nobody is the uid of a frame without credentials. It has no rights.
 const nobody = ^uint32(0)
 
 func credentials(oob []byte) (uid uint32, pid int32) {

@@ -17,12 +17,11 @@ func (r *resource) heldByOpeners() bool {
 	return role == openedPrimary || role != commandedPrimary && r.reading.Load()
 }
 
-// followLastClose ends auto-promotion and reading once all users have closed the devices. It returns false
-// if it has to be tried again. Mirrors drbd_release.
+// followLastClose ends auto-promotion and reading once all users have closed the devices. It returns false if the
+// caller has to try again. Mirrors drbd_release.
 //
-// ublk cannot keep a program from opening a block device during the demotion. So a Primary first becomes a
-// Secondary that reads. That state keeps the peers from being promoted, and the next write promotes this
-// node again.
+// ublk cannot keep a program from opening a block device during the demotion. So a Primary first becomes a Secondary
+// that reads. That state keeps the peers from being promoted, and the next write promotes this node again.
 func (r *resource) followLastClose(ctx context.Context) (done bool) {
 	if !r.heldByOpeners() || r.isPrimary() && r.whyOpensFail() != "" {
 		return true

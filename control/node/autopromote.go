@@ -15,11 +15,11 @@ import (
 	"github.com/urbd/urbd/ublk/nbd"
 )
 
-// This file implements auto-promote: it admits applications that use a device of a Secondary. autodemote.go demotes
-// the resource again after the last close.
+// This file implements auto-promote: it admits applications that use a device of a Secondary. autodemote.go demotes the
+// resource again after the last close.
 //
-// Nothing here takes the resource's turn. The goroutine that has the turn may be waiting for a page cache
-// to be written out, and those writes may be waiting for this code.
+// Nothing here takes the admin lock. The holder of that lock may be waiting for a page cache to be written out, and
+// those writes may be waiting for this code.
 
 // openPause is the pause between two tries of an open. The open has to poll, because a peer does not
 // announce that its reader has gone.
@@ -64,8 +64,9 @@ func (r *resource) admitOpener(id int, write bool) {
 	_ = r.open(r.life, uint32(id), write, who, 0)
 }
 
-// onKnock answers a question of the core. Either a request has reached a Secondary from a program whose
-// open was not seen, or a peer wants to become Primary, or a peer wants to disconnect.
+// onAccessQuery answers a question of the core about the users of the devices. The core asks in three cases: a request
+// has reached a Secondary from a program whose open was not seen, a peer wants to become Primary, or a peer wants to
+// disconnect.
 func (r *resource) onKnock(e *engine.Engine, k replication.Knock) {
 	r.spawn(func() {
 		if k.Promotion {
@@ -147,8 +148,8 @@ func (r *resource) openPatience() time.Duration {
 	return time.Duration(r.opts.AutoPromoteTimeout) * 100 * time.Millisecond
 }
 
-// requestPatience returns how long a request may wait for a promotion. Of a series of requests only the
-// first one waits, as their open would have waited only once with DRBD.
+// promotionTimeoutOfRequest returns how long a request may wait for a promotion. In a series of refused requests only
+// the first one waits, because with DRBD their open would have waited only once.
 func (r *resource) requestPatience() time.Duration {
 	patience := r.openPatience()
 	r.mu.Lock()

@@ -148,8 +148,8 @@ func TestPeerDisconnectsAfterLastClose(t *testing.T) {
 	}
 }
 
-// A command that has the turn may wait for a write, so the promotion that this write needs must not take
-// the turn.
+// A command that holds the admin lock may wait for a write, so the promotion that this write needs must not take that
+// lock.
 func TestPromotionNeedsNoTurn(t *testing.T) {
 	n := loneNode(t)
 	n.change(t.Context(), "r", func(*resource) control.Result {

@@ -87,7 +87,7 @@ type openedDisk struct {
 	backing     *bind.Backing
 	admission   *knowndisks.Admission
 	err         error
-	isReturning bool // The disk was left behind, and comes back without a command.
+	isReturning bool // The disk was detached because it hung, and the daemon reattaches it without a command.
 }
 
 // openDisk opens a backing device and reads its meta data. It waits for as long as the device hangs. p.Admit may be nil.
@@ -107,8 +107,8 @@ func (r *resource) openDisk(v *volume, c *control.DiskConf, p bind.Place) *opene
 	return o
 }
 
-// attachOpened hands a disk to the core, or closes it. The caller has the turn. ctx must not be that of a request,
-// because only the core's answer says whether the core has taken the disk.
+// attachOpened hands a disk to the core, or closes it. The caller holds the admin lock. ctx must not be that of a
+// request, because only the core's answer says whether the core has taken the disk.
 func (r *resource) attachOpened(ctx context.Context, v *volume, o *openedDisk) control.Result {
 	c, b, admission, err := o.conf, o.backing, o.admission, o.err
 	if _, ok := errors.AsType[*bind.FlushError](err); ok {
@@ -229,9 +229,8 @@ func (n *Node) DiskOpts(ctx context.Context, minor uint32, c control.DiskConf) c
 
 // Detach implements control.Backend.
 //
-// --force is meant for a disk that hangs. A forced detach does not take the turn, because the goroutine
-// that has the turn may be waiting for that disk. The disk is closed when its last I/O has ended, which
-// may be much later.
+// --force is meant for a disk that hangs. A forced detach does not take the admin lock, because the holder of that lock
+// may be waiting for the disk. The disk is closed when its last I/O has ended, which may be much later.
 func (n *Node) Detach(ctx context.Context, minor uint32, p genl.DetachParms) control.Result {
 	if r, v := n.findMinor(minor); p.Force && r != nil && r.life.Err() == nil {
 		return r.detach(ctx, v, p)
@@ -268,7 +267,7 @@ func (r *resource) detach(ctx context.Context, v *volume, p genl.DetachParms) co
 }
 
 // closeDetachedBacking closes the backing device of a volume if the core has detached its disk. The caller
-// need not have the turn.
+// need not hold the admin lock.
 func (r *resource) closeDetachedBacking(ctx context.Context, v *volume) {
 	v.closingMu.Lock() // A second caller returns only when the first is done.
 	defer v.closingMu.Unlock()
@@ -352,7 +351,8 @@ func (r *resource) closeHungBacking(e *engine.Engine, v *volume, b *bind.Backing
 	r.closeBacking(v, b)
 }
 
-// listAsHung notes that a volume has a disk open which it does not use. The caller calls isClosed when that is over.
+// listAsHung records that a volume has a disk open which it does not use. The caller calls isClosed when it has closed
+// that disk.
 func (r *resource) listAsHung(v *volume) (isClosed func()) {
 	closed := make(chan struct{})
 	r.mu.Lock()
@@ -374,7 +374,7 @@ func (r *resource) awaitHungBackings(ctx context.Context, v *volume) bool {
 	return r.awaitHungBackingsUntil(ctx, v)
 }
 
-// awaitHungBackingsUntil is awaitHungBackings without a limit of its own.
+// awaitHungBackingsUntil is like awaitHungBackings, but waits until ctx ends.
 func (r *resource) awaitHungBackingsUntil(ctx context.Context, v *volume) bool {
 	r.mu.Lock()
 	hung := slices.Clone(v.hungBackings)
@@ -416,8 +416,8 @@ func diskless(s *replication.Status, number uint32) bool {
 	return false
 }
 
-// closeBackings closes all backing devices. The engine has ended. Unless it was stopped in order, its last writes may
-// still be under way, and would outdate samples.
+// closeBackings closes all backing devices after the engine has ended. It samples their contents only if the engine was
+// stopped in order. Otherwise the engine's last writes may still be in flight, and would outdate the samples.
 func (r *resource) closeBackings(wasStopped bool) {
 	for _, v := range r.volumeList() {
 		v.closingMu.Lock() // A forced detach must not close the device meanwhile.

@@ -7,8 +7,8 @@ import (
 	"github.com/urbd/urbd/replication"
 )
 
-// ConfirmPrimary has a Primary ask for its leases, and examines the resource. It leaves out what may wait for a file
-// system or for a helper process, because the address of a service lapses when the answer is late.
+// ConfirmPrimary has a Primary renew its leases, and examines the resource. It leaves out whatever may wait for a file
+// system or for a helper process, because the IP address of a service expires if the answer is late.
 func (n *Node) ConfirmPrimary(name string) []control.Resource {
 	r := n.find(name)
 	if r == nil {
@@ -28,7 +28,7 @@ func (n *Node) ConfirmPrimary(name string) []control.Resource {
 // SubscribeToHints has hint called whenever the facts of a resource may have changed without a command. hint must not block.
 func (n *Node) SubscribeToHints(hint func(resource string)) { n.hint.Store(&hint) }
 
-// hint wakes a promoter that rests. Whatever changes a fact that promoters read has to call it. It does not block.
+// hint wakes the resource's promoter. Whatever changes a fact that promoters read has to call it. It does not block.
 func (r *resource) hint() {
 	if hint := r.n.hint.Load(); hint != nil {
 		(*hint)(r.name())

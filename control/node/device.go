@@ -17,7 +17,7 @@ import (
 )
 
 // blockDevice is the device of a volume: /dev/ublkbN, or an NBD socket that stands in for it. Its id is
-// the volume's minor. Only the goroutine that has the resource's turn changes it.
+// the volume's minor. Only the holder of the admin lock changes it.
 type blockDevice struct {
 	id           int
 	registered   bool        // This daemon has added the device to the node's registry.

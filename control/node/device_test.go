@@ -64,7 +64,7 @@ func TestNoDevice(t *testing.T) {
 	n := loneNode(t)
 	ctx := context.Background()
 	for _, step := range []string{"set-params", "open", "start", "went-live"} {
-		n.change(ctx, "r", func(*resource) control.Result { // The turn keeps this from happening in the middle of an attempt.
+		n.change(ctx, "r", func(*resource) control.Result { // The admin lock keeps this from happening in the middle of an attempt.
 			n.ublk.change(func() { n.ublk.broken = step })
 			return control.OK()
 		})

@@ -186,7 +186,7 @@ func (r *resource) peers() engine.Peers {
 	return &peerDialer{&bind.TCP{Options: transport.Options{Lock: true}}, r}
 }
 
-// prefersLevel101 reports whether the resource is a plain pair that the environment holds back at DRBD 8.4's dialect.
+// prefersLevel101 reports whether the resource is a plain pair that URBD_PAIR_LEVEL keeps at DRBD 8.4's protocol.
 func (r *resource) prefersLevel101(p *dialPlan) bool {
 	return p.connections <= 1 && os.Getenv("URBD_PAIR_LEVEL") == "101" && !r.status().Cluster
 }

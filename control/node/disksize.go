@@ -32,10 +32,10 @@ func (r *resource) checkDiskSize(v *volume, b *bind.Backing) control.Result {
 // volumeName is a volume as an argument of urbdadm.
 func (r *resource) volumeName(number uint32) string { return fmt.Sprintf("%s/%d", r.name(), number) }
 
-// explainSmallDisk corrects the reason of a connection that is down because one of our disks is too small. Only the
-// peer refuses that connection, and it does not tell why. But it has told the size of its volume.
+// explainSmallDisk corrects the reason of a connection that is down because a local disk is too small. It is the peer
+// that refuses such a connection, and the peer does not send its reason. But it has sent the size of its volume.
 //
-// Two blank disks agree on the smaller size. So a peer without data counts only when the connection is given up.
+// Two blank disks agree on the smaller size. So a peer without data counts only once the connection is StandAlone.
 func (r *resource) explainSmallDisk(out *control.Resource, c *control.Connection, said engine.Said) {
 	for _, d := range out.Devices {
 		told := said.Volumes[uint16(d.Volume)]

@@ -24,8 +24,9 @@ func (p *dialPlan) encryption() *tcp.Encryption {
 	return &tcp.Encryption{Demanded: p.net.RequireEncryption}
 }
 
-// mayRoam reports whether the peer of c may call from any address. That is so where one of the two nodes has no disk,
-// because such a node is often at another site. A secret from a manual proves nothing. r.mu is held.
+// mayRoam reports whether the peer of c may connect from any address. That is allowed if one of the two nodes has no
+// disk, because such a node is often at another site. It is not allowed with a secret that was copied from the manual.
+// r.mu is held.
 func (r *resource) mayRoam(c *connection) bool {
 	hasTwoDisks := func(v *volume) bool {
 		conf, isSet := c.peerDeviceConfs[v.number]
@@ -34,7 +35,7 @@ func (r *resource) mayRoam(c *connection) bool {
 	return len(r.volumes) > 0 && !slices.ContainsFunc(r.volumes, hasTwoDisks) && (c.net.TLS || !option.IsExampleSecret(c.net.SharedSecret))
 }
 
-// checkDemand refuses to demand encryption of a connection that is up in clear.
+// checkDemand refuses to set require-encryption on a connection that is up and not encrypted.
 func (r *resource) checkDemand(c *connection, o *control.NetConf) control.Result {
 	if !o.RequireEncryption || r.standsAlone(uint8(c.peer)) {
 		return control.OK()
@@ -46,14 +47,14 @@ func (r *resource) checkDemand(c *connection, o *control.NetConf) control.Result
 		return control.Fail(genl.ErrInvalidRequest, "'require-encryption yes' does not fit the connection to %s, which is up in clear. "+
 			"That node needs this release of urbd, and no 'tls no'. To do without it until then, disconnect first", c.net.Name)
 	}
-	if d != nil && !d.succeeded() { // An attempt that is under way must not end in clear behind this check.
+	if d != nil && !d.succeeded() { // An attempt that is under way must not produce an unencrypted connection after this check.
 		c.net.RequireEncryption, c.net.TLSNoSet = true, false
 		r.redial()
 	}
 	return control.OK()
 }
 
-// addSecretFacts says who could take the place of each peer.
+// addSecretFacts adds how well each peer is authenticated, so that health can say who could impersonate it.
 func (r *resource) addSecretFacts(out *control.Resource, s *replication.Status) {
 	out.Facts.KnownPeers = r.knownPeers.NodeIDs()
 	for i := range out.Connections {
@@ -73,14 +74,16 @@ func (r *resource) addSecretFacts(out *control.Resource, s *replication.Status) 
 	}
 }
 
-// isGuessable reports whether all texts of a secret's length, made of its characters, are few enough to be tried.
+// isGuessable reports whether a secret is short enough, or has few enough different characters, for a brute-force
+// search.
 func isGuessable(secret string) bool {
 	const enoughBits = 56
 	characters := slices.Compact(slices.Sorted(slices.Values([]rune(secret))))
 	return float64(utf8.RuneCountInString(secret))*math.Log2(float64(len(characters))) < enoughBits
 }
 
-// hasUncheckedSecret reports whether the options have a secret for which a peer that does not encrypt cannot be asked.
+// hasUncheckedSecret reports whether the options have a shared-secret that a peer could bypass by connecting without
+// encryption.
 func hasUncheckedSecret(o *control.NetConf) bool {
 	return o.SharedSecret != "" && o.Witness == "" && o.CRAMHMACAlg == "" && !(o.TLSIsUnset() && o.RequireEncryption)
 }

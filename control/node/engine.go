@@ -58,7 +58,7 @@ func (r *resource) startEngine() error {
 		KeepsVotes: r.n.keepsVotes(), KeepsGeneration: r.n.keepsVotes(), LocalFlush: r.n.cfg.LocalFlush,
 	})
 	if info, err := os.Lstat(r.notebookFile()); err == nil && !info.Mode().IsRegular() {
-		_ = os.Remove(r.notebookFile()) // It has no notes. If it stays, the next call says so.
+		_ = os.Remove(r.notebookFile()) // It holds no requests. If it cannot be removed, the next call fails.
 	}
 	notebook, err := engine.OpenNotebook(r.notebookFile(), notedVolumes, int(r.n.cfg.Depth), !r.noCrashSuspected)
 	if err != nil {
@@ -97,14 +97,14 @@ func (r *resource) startEngine() error {
 	return nil
 }
 
-// notedVolumes is how many volumes the notebook of requests has room for. Each takes 4 KiB at the usual
-// queue depth. The requests of further volumes are not noted, so such a request could crash one engine
-// after the other until the resource is given up.
+// journalledVolumes is how many volumes the request journal has space for. Each takes 4 KiB at the usual queue depth.
+// The requests of further volumes are not journalled, so such a request could crash one engine after the other until
+// the resource is given up.
 const notedVolumes = 64
 
 func (r *resource) notebookFile() string { return kept.Notebook.Path(r.n.cfg.RunDir, r.name()) }
 
-// closeAfterEngine closes the backing devices and the notebook of an engine that has ended.
+// closeAfterEngine closes the backing devices and the request journal of an engine that has ended.
 func (r *resource) closeAfterEngine(wasStopped bool) error {
 	r.closeBackings(wasStopped)
 	r.mu.Lock()
@@ -197,7 +197,7 @@ func (r *resource) onDiskError(vol uint16, meta bool, err error) {
 		Uint16("volume", vol).Bool("meta_data", meta).Err(err).Msg("the lower disk has failed a request")
 }
 
-// onMismatch logs a block that has failed its checksum. The core takes it for a bad sector, which is mended.
+// onMismatch logs a block that has failed its checksum. The core treats it as a bad sector, which is then repaired.
 func (r *resource) onMismatch(vol uint16, off uint64) {
 	r.log.Warn().EmbedObject(logbook.Shown).Uint16("volume", vol).Uint64("offset", off).
 		Msg("a block of the lower disk does not fit its checksum, and is not served")
@@ -209,12 +209,11 @@ func (r *resource) onRefusedRequest(vol uint16, q engine.Request) {
 		Msg("request failed with EIO: engines died with it in their hands, twice in a row")
 }
 
-// These limit how often the engine of a resource is replaced within deathsSpan. After more than
-// deathsFree deaths the next engine starts only after deathsPause, and at deathsKept deaths the
-// resource is given up.
+// These limit how often the engine of a resource is replaced within crashWindow. After more than crashesWithoutDelay
+// crashes the next engine starts only after restartDelay, and at maxCrashes the resource is given up.
 //
-// A request that crashes the engine does so twice, and the third engine fails it. Two such requests
-// therefore cause no pause. More deaths than that have another cause.
+// A request that crashes the engine does so twice, and the third engine fails it. Two such requests therefore cause no
+// delay. More crashes than that have another cause.
 const (
 	deathsFree  = 4
 	deathsKept  = 6
@@ -248,7 +247,7 @@ func (r *resource) replaceEngine(why error) {
 	}
 }
 
-// countDeath notes the death of an engine. It returns how long to wait before the next engine starts, and whether the
+// countCrash records the crash of an engine. It returns how long to wait before the next engine starts, and whether the
 // resource is given up instead.
 func (r *resource) countDeath(now time.Time) (wait time.Duration, givenUp bool) {
 	r.mu.Lock()

@@ -115,7 +115,7 @@ func TestEventsWaitForTheDeviceOfANewSize(t *testing.T) {
 	grown.Devices[0].Size, grown.Devices[0].Disk = grown.Devices[0].Size+8, state.Outdated
 	held := r.holdsBack(engine.Report{States: []*replication.Status{&grown}})
 	if held {
-		r.published.held.timer.Stop() // Only the look at the devices may end the hold.
+		r.published.held.timer.Stop() // Only the reconciliation of the devices may release the events.
 	}
 	n.publisher.mu.Unlock()
 	r.publish()

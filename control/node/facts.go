@@ -34,7 +34,7 @@ func (n *Node) Examine(name string) []control.Resource {
 	if look != nil {
 		n.addVoteFacts(look, examined)
 	}
-	for i := range examined { // A single resource carries the notes about the node.
+	for i := range examined { // Only the first resource carries the log entries that concern the whole node.
 		examined[i].Facts.Logged = logbook.Encode(n.cfg.Logbook.Entries(examined[i].Name, i == 0, time.Now()))
 	}
 	return examined

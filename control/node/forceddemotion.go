@@ -40,7 +40,7 @@ func (r *resource) awaitsThrownOutClients(v *volume) bool {
 }
 
 // cutThrownOutClients ends the socket connections that clients have kept after a forced demotion. It is for
-// commands that do not wait until those clients close their sockets. The caller has the turn.
+// commands that do not wait until those clients close their sockets. The caller holds the admin lock.
 func (r *resource) cutThrownOutClients(ctx context.Context) {
 	if slices.ContainsFunc(r.volumeList(), r.awaitsThrownOutClients) {
 		r.keepSocketClients(false)
@@ -50,7 +50,7 @@ func (r *resource) cutThrownOutClients(ctx context.Context) {
 }
 
 // allowOpensAgain lets programs open the devices again once all users that a forced demotion threw out have gone.
-// The caller has the turn.
+// The caller holds the admin lock.
 func (r *resource) allowOpensAgain(ctx context.Context) {
 	forced := r.currentRole() == forcedSecondary
 	if r.isPrimary() || !forced && !r.status().FailIO {

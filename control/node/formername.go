@@ -12,11 +12,13 @@ import (
 	"github.com/urbd/urbd/internal/ondisk/knowndisks"
 )
 
-// This file gives a resource its own files after the configuration has changed names while it was down. Only the first disk
-// that is attached tells of that. The resource has read its votes and records by then, so it begins again.
+// This file moves a resource's files to its new name, after the configuration has renamed it while it was down. The
+// daemon detects such a rename only when the first disk is attached. By then the resource has read its votes and
+// records under the wrong name, so it is recreated.
 
-// sortOutFiles looks at a disk that a command is about to attach, and closes it unless the attach may go on. isRenewed says
-// that another resource object has taken the place of r. The caller has the turn.
+// adoptFormerFiles checks whether the disk that a command is about to attach belonged to another name, and closes the
+// disk unless the attach may go on. isRecreated says that another resource object has replaced r. The caller holds the
+// admin lock.
 func (r *resource) sortOutFiles(ctx context.Context, v *volume, o *openedDisk) (isRenewed bool, err error) {
 	if o.err != nil || o.admission == nil {
 		return false, nil
@@ -32,7 +34,7 @@ func (r *resource) sortOutFiles(ctx context.Context, v *volume, o *openedDisk) (
 	return true, r.renew(ctx, move)
 }
 
-// planMove returns what has to be done to the files, or nil.
+// planMove returns a function that moves the resource's files as the disk's history requires, or nil if they stay.
 func (r *resource) planMove(a *knowndisks.Admission) (move func() error, _ error) {
 	n, name := r.n, r.name()
 	lasting := kept.Roots{kept.VarLib: n.cfg.VarLib} // urbdadm has just written the files in the run directory.
@@ -67,7 +69,7 @@ func (r *resource) isUnused() bool {
 		!slices.ContainsFunc(r.conns, func(c *connection) bool { return c.wanted })
 }
 
-// renew ends an unused resource, calls between, and makes the resource again as it was configured.
+// recreate removes an unused resource, calls between, and creates the resource again as it was configured.
 func (r *resource) renew(ctx context.Context, between func() error) error {
 	n, k := r.n, r.record()
 	r.remove()

@@ -6,7 +6,7 @@ import (
 	"github.com/urbd/urbd/control/genl"
 )
 
-// A handler before a resync that could not be run has not agreed, so its connection becomes StandAlone. But it has not
+// If a before-resync handler could not be run, it has not agreed, so its connection becomes StandAlone. But it has not
 // refused either, and the obstacle may pass. So the daemon connects again, unless an administrator has disconnected.
 
 // The pause before each retry doubles from the first value to the second.

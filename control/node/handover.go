@@ -20,7 +20,7 @@ import (
 // Prepare opens the ublk driver if an earlier daemon has left block devices. During an upgrade the new
 // daemon calls it while the old one still serves them, which shortens the pause.
 func (n *Node) Prepare(ctx context.Context) error {
-	n.ownKey.Await(ctx) // A first key is not stored while I/O waits.
+	n.ownKey.Await(ctx) // A first key is stored now, and not later while I/O waits.
 	files, err := filepath.Glob(kept.Udev.Path(n.cfg.RunDir, "*"))
 	if err != nil || len(files) == 0 {
 		return err
@@ -29,9 +29,10 @@ func (n *Node) Prepare(ctx context.Context) error {
 	return err
 }
 
-// ExpectSuccessor is called before a Close after which another daemon, or else this one, attaches all disks again at once.
-// Their notes then go on saying that they are attached. That keeps the samples of each disk, and two synchronous writes of
-// its note, out of the pause. What the notes need is written now, while I/O still goes on.
+// ExpectSuccessor is called before a Close after which another daemon, or else this one, attaches all disks again at
+// once. The records in package knowndisks then go on saying that the disks are attached. That keeps the sampling of
+// each disk, and two synchronous writes of its record, out of the I/O pause. What the records need is written now,
+// while I/O still goes on.
 func (n *Node) ExpectSuccessor() {
 	n.hasSuccessor.Store(true)
 	var settling sync.WaitGroup
@@ -53,19 +54,20 @@ func (n *Node) ExpectSuccessor() {
 	}()
 	select {
 	case <-noted:
-	case <-time.After(statusPatience): // The folder of the notes may hang, and an upgrade works without them.
+	case <-time.After(statusPatience): // The folder of the records may hang, and an upgrade works without them.
 	}
 }
 
-// sumsPatience is how long a detach or an upgrade waits for settleSums. The engine does the rest when it lets a disk go.
+// checksumFlushTimeout is how long a detach or an upgrade waits for flushChecksums. The engine writes the rest when it
+// releases a disk.
 const sumsPatience = 5 * time.Second
 
-// settleSums has the stored checksums written while I/O still goes on.
+// flushChecksums has the cached checksums written to disk while I/O still goes on.
 func (r *resource) settleSums(ctx context.Context) {
 	if e := r.currentEngine(); e != nil {
 		ctx, cancel := context.WithTimeout(ctx, sumsPatience)
 		defer cancel()
-		_ = e.SettleSums(ctx) // Only the pause is longer after an error.
+		_ = e.SettleSums(ctx) // An error only makes the pause longer.
 	}
 }
 
@@ -96,7 +98,8 @@ func (n *Node) endViews() {
 	}
 }
 
-// leaveAll stops resources for the next daemon, side by side. After ErrStuck it may be called again for the same ones.
+// leaveAll stops resources for the next daemon, in parallel. After ErrStuck it may be called again for the same
+// resources.
 func leaveAll(all []*resource, patience time.Duration) error {
 	errs := make([]error, len(all))
 	var stopping sync.WaitGroup
@@ -130,11 +133,11 @@ func (r *resource) leaveToNextDaemon() error {
 	return err
 }
 
-// handOver brings a resource to rest for the next daemon. Requests under way end, new requests wait,
-// and the meta data say that no resync is needed.
+// handOver drains a resource for the next daemon. Requests in flight end, new requests wait, and the meta data say that
+// no resync is needed.
 //
-// The kernel goes on delivering requests, and issues those that wait here again to the next daemon.
-// QUIESCE_DEV would stop that, but is not safe under load; see ublk.Controller.Quiesce.
+// The kernel goes on delivering requests, and issues those that wait here again to the next daemon. QUIESCE_DEV would
+// stop that, but is not safe under load; see ublk.Controller.Quiesce.
 func (r *resource) handOver() {
 	e := r.currentEngine()
 	if e == nil {
@@ -188,9 +191,9 @@ func sinceBoot() time.Duration {
 	return time.Duration(ts.Nano())
 }
 
-// Settle waits until all that Recover has begun is done, so that the block devices of Primaries are
-// served again. If ctx ends first, the error says what each resource waits for. If resources are named, it
-// waits only for those.
+// AwaitRecovery waits until all that Recover has begun is done, so that the block devices of Primaries are served
+// again. If ctx ends first, the error says what each resource waits for. If resources are named, it waits only for
+// those.
 func (n *Node) Settle(ctx context.Context, only ...string) error {
 	all := n.resourceList()
 	var errs []error

@@ -27,7 +27,7 @@ import (
 	"github.com/urbd/urbd/ublk/uapi"
 )
 
-// TestMain lets the test program also act as the daemon's keeper of sockets.
+// TestMain lets the test program also act as the daemon's socket holder.
 func TestMain(m *testing.M) {
 	if len(os.Args) == 2 && os.Args[1] == KeepSockets {
 		if err := hold.Serve(); err != nil {

@@ -111,7 +111,8 @@ func (r *resource) journalExposed(s *replication.Status) {
 	}
 }
 
-// journalWithoutTurn writes the record of the resource, unless the resource is being stopped.
+// updateJournal writes the record of the resource, unless the resource is being stopped. The caller need not hold the
+// admin lock.
 func (r *resource) journalWithoutTurn() {
 	r.journalMu.Lock()
 	defer r.journalMu.Unlock()
@@ -123,7 +124,7 @@ func (r *resource) journalWithoutTurn() {
 	}
 }
 
-// removeRecord removes the record and the notebook of a resource that is gone.
+// removeRecord removes the record and the request journal of a resource that is gone.
 func (r *resource) removeRecord() {
 	r.journalMu.Lock()
 	defer r.journalMu.Unlock()

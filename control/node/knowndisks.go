@@ -28,7 +28,8 @@ func (r *resource) knownAs(v *volume) knowndisks.Volume {
 	return knowndisks.Volume{Resource: r.name(), NodeID: r.opts.NodeID, Number: v.number}
 }
 
-// admitDisk refuses a backing device that is not the volume's. The admission is nil if the node keeps no notes.
+// admitDisk refuses a backing device that is not the volume's. The admission is nil if the node keeps no records of its
+// disks.
 func (r *resource) admitDisk(v *volume, c *control.DiskConf, b *bind.Backing) (*knowndisks.Admission, error) {
 	if err := r.n.checkNotAttached(v, b); err != nil || r.n.knownDisks == nil {
 		return nil, err
@@ -36,7 +37,7 @@ func (r *resource) admitDisk(v *volume, c *control.DiskConf, b *bind.Backing) (*
 	candidate := &knowndisks.Candidate{Volume: r.knownAs(v), Minor: v.minor, Path: c.BackingDev, MetaPath: c.MetaDev,
 		Data: knowndisks.IdentityOf(c.BackingDev), Meta: knowndisks.IdentityOf(c.MetaDev), Disk: b.Data, MetaData: b.MD, HasDisk: r.n.hasDisk}
 	candidate.HalfRestored = unfinished.StampOf(r.n.cfg.VarLib, r.name(), v.number)
-	// No boot lies between a recovery and the last attach.
+	// A recovery skips this check, because the machine has not booted since the last attach.
 	candidate.IsInFstab = r.isServing() && knowndisks.ReadMountTable(knowndisks.Fstab).Names(c.BackingDev)
 	return r.n.knownDisks.Admit(candidate)
 }
@@ -51,8 +52,8 @@ func (n *Node) noteMountedDisks() {
 	}
 }
 
-// checkNotAttached refuses a backing device that another volume has attached. An exclusive open does not, because the
-// volumes of a daemon share their open files, as they must for a meta disk with several indexes.
+// checkNotAttached refuses a backing device that another volume has attached. The exclusive open does not catch that,
+// because the volumes of a daemon share their open files, as they must for a meta disk with several indexes.
 func (n *Node) checkNotAttached(v *volume, b *bind.Backing) error {
 	for _, r := range n.resourceList() {
 		r.mu.Lock()
@@ -132,7 +133,7 @@ func refuseWrittenDisk(why *knowndisks.Refusal) control.Result {
 	return control.Result{Code: genl.ErrInvalidRequest, Info: info}
 }
 
-// rememberDisk notes the disk that a volume has attached. The volume works without the note.
+// rememberDisk records which disk a volume has attached. The volume also works if that fails.
 func (r *resource) rememberDisk(v *volume, a *knowndisks.Admission) {
 	if a != nil {
 		r.warnIfNotNoted(v, a.Remember())
@@ -157,7 +158,8 @@ func (r *resource) warnIfNotNoted(v *volume, err error) {
 // samplePatience is how long the daemon waits for the samples of a disk, which may hang.
 const samplePatience = time.Second
 
-// rememberContents notes samples of a data disk. No engine uses the backing device any more.
+// rememberContents records samples of a data disk, by which the next attach detects writes that bypassed urbd. No
+// engine uses the backing device any more.
 func (r *resource) rememberContents(v *volume, b *bind.Backing) {
 	if r.n.knownDisks == nil || r.n.hasSuccessor.Load() {
 		return
@@ -172,7 +174,7 @@ func (r *resource) rememberContents(v *volume, b *bind.Backing) {
 		var store func() error
 		err := errors.Join(dataErr, metaErr)
 		if err == nil {
-			err = data.Sync() // What a failed disk has only in its cache would be another sample after a power cut.
+			err = data.Sync() // Data that a failed disk has only in its cache would not match the samples after a power cut.
 		}
 		if err == nil {
 			store, err = r.n.knownDisks.Sample(name, data, place, written)
@@ -197,7 +199,7 @@ func (r *resource) rememberContents(v *volume, b *bind.Backing) {
 	}
 }
 
-// rememberUse notes what the next daemon could not know of the disks that are attached.
+// rememberUse records the size and the latest writes of each attached disk, which the next daemon could not know.
 func (r *resource) rememberUse() {
 	for _, d := range r.status().Devices {
 		v := r.volumeByNumber(d.Vol)

@@ -29,7 +29,8 @@ func (n *Node) newOwnKey() *knownpeers.OwnKey {
 	}}
 }
 
-// markOfKeyError leaves a folder that cannot be written to the findings that health has of it.
+// markOfKeyError makes a damaged key file a finding. A folder that cannot be written needs none, because health checks
+// that itself.
 func markOfKeyError(err error) logbook.Mark {
 	if stored.IsRefused(err) {
 		return markOfDamage(err)
@@ -105,8 +106,8 @@ func (m peerMemory) Remember(key ed25519.PublicKey) bool {
 	return m.r.knownPeers.Remember(m.nodeID, m.host, key)
 }
 
-// ForgetKey has a resource take the next machine that connects for a peer. A peer that is connected with its key keeps
-// that key, because it would not show it again before the next connection.
+// ForgetKey has a resource accept the next machine that connects as a peer. A peer that is connected with its key keeps
+// that key, because it would not present the key again before the next connection.
 func (n *Node) ForgetKey(ctx context.Context, p control.Peer) control.Result {
 	return n.change(ctx, p.Resource, func(r *resource) control.Result {
 		if r.isConnectedWithKey(p.NodeID) {
@@ -133,7 +134,8 @@ func (r *resource) remembers(nodeID uint32, net *control.NetConf) bool {
 	return (net.TLS || net.TLSIsUnset()) && peerMemory{r, nodeID, net.Name}.Known() != nil
 }
 
-// forgetKeys takes a bit for each node-id. It succeeds also if the folder cannot be written, because the peer can connect.
+// forgetKeys forgets the keys of the peers whose bits are set in nodeIDs. It succeeds even if the folder cannot be
+// written, because the peers can then connect all the same.
 func (r *resource) forgetKeys(nodeIDs uint32) control.Result {
 	return r.dropKeys(nodeIDs, r.knownPeers.Forget)
 }

@@ -84,7 +84,7 @@ func (n *Node) watchNamespaces() {
 			}
 		}
 		n.watchesNamespaces.Store(false)
-		n.watchNamespaces() // A path may have been added since our last look.
+		n.watchNamespaces() // A path may have been added since the last check.
 	}()
 }
 
@@ -104,7 +104,7 @@ func (n *Node) leaveNamespace(id netns.ID) {
 }
 
 // removePaths removes the paths for which ended is true, and disconnects a connection that has no others. The
-// caller has the turn.
+// caller holds the admin lock.
 func (r *resource) removePaths(ended func(control.Path) bool) control.Result {
 	r.mu.Lock()
 	conns := slices.Clone(r.conns)

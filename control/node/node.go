@@ -78,7 +78,7 @@ type Node struct {
 	umh       umh.Runner    // It runs the handlers.
 	portsMu   sync.Mutex    // It is held during keepPorts.
 
-	wrapBlanker atomic.Pointer[func(bind.Blanker) bind.Blanker] // Tests set this to hold a zeroing up.
+	wrapBlanker atomic.Pointer[func(bind.Blanker) bind.Blanker] // Tests set this to delay a zeroing.
 
 	mu           sync.Mutex // It guards the next four fields.
 	viewListener io.Closer  // It is nil until the node has recovered.
@@ -97,7 +97,7 @@ type Node struct {
 	namespaces   netns.Table
 	folderLooks  folderLooks
 
-	votesUnwritable atomic.Bool // The last look of watchVoteFolder has found that.
+	votesUnwritable atomic.Bool // The last check of watchVoteFolder has found the folder unwritable.
 
 	hint           atomic.Pointer[func(resource string)] // See SubscribeToHints.
 	endFolderWatch func()
@@ -163,8 +163,8 @@ var ErrStuck = errors.New("a resource did not stop")
 // longer ends with the process.
 const closePatience = 20 * time.Second
 
-// Close brings all resources to rest and stops their engines. Block devices that have not been removed
-// stay, and their I/O waits for the next daemon.
+// Close drains all resources and stops their engines. Block devices that have not been removed stay, and their I/O
+// waits for the next daemon.
 func (n *Node) Close() error {
 	n.mu.Lock()
 	all := n.resourcesLocked()
@@ -209,7 +209,7 @@ func (n *Node) find(name string) *resource {
 	return n.resources[name]
 }
 
-// change runs f with the turn of a resource. Afterwards the resource's devices are reconciled and its
+// change runs f with the admin lock of a resource held. Afterwards the resource's devices are reconciled and its
 // changes published.
 func (n *Node) change(ctx context.Context, name string, f func(*resource) control.Result) control.Result {
 	r := n.find(name)

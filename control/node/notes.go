@@ -12,15 +12,15 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file has the notes that the daemons of a resource send each other. A note is one byte that names its topic, and a
-// value in JSON. A note may be lost, so its sender repeats it for as long as it matters. A topic or a field that the
-// receiver does not know is ignored.
+// This file has the notes, which are the small messages that the daemons of a resource send each other beside the
+// replication protocol. A note is one byte that names its topic, and a value in JSON. A note may be lost, so its sender
+// repeats it for as long as it matters. A topic or a field that the receiver does not know is ignored.
 
 // topic says what a note is about. The numbers are on the wire, and engine.TopicOpening is one of them.
 type topic byte
 
 const (
-	topicBadSector topic = 1 // A volumeRange that the Primary is asked to mend.
+	topicBadSector topic = 1 // A volumeRange that the Primary is asked to repair.
 	topicScrub     topic = 2 // A scrub.Note.
 	topicRestore   topic = 3 // An unfinished.Note.
 	topicService   topic = 4 // The note of a promoter.
@@ -37,7 +37,7 @@ func (r *resource) sendNote(ctx context.Context, node uint8, about topic, value 
 	return r.currentEngine().SendNote(ctx, node, append([]byte{byte(about)}, text...))
 }
 
-// onNote takes a peer's note. It runs on the engine's thread, so nothing that it calls may block.
+// onNote handles a peer's note. It runs on the engine's thread, so nothing that it calls may block.
 func (r *resource) onNote(from uint8, note []byte) {
 	switch text := note[1:]; topic(note[0]) {
 	case topicBadSector:
@@ -63,7 +63,8 @@ func (r *resource) onNote(from uint8, note []byte) {
 	}
 }
 
-// noteForKeepers wakes the keepers of the records that the nodes share, after a change that concerns them.
+// notifyManagers wakes the managers of scrubs and restores, whose records the nodes share, after a change of state that
+// concerns them.
 func (r *resource) noteForKeepers(t replication.Transition) {
 	switch t.Kind {
 	case replication.StConn:

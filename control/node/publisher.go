@@ -274,7 +274,7 @@ func clone(r *control.Resource) control.Resource {
 	return c
 }
 
-// orderResync implements syncorder.Config.Tell: it has the resyncs of a volume wait, or go on.
+// orderResync implements syncorder.Config.Tell: it pauses or resumes the resyncs of a volume.
 func (n *Node) orderResync(name string, d *control.Device, why replication.CmdKind, wait bool) {
 	r := n.find(name)
 	if r == nil {

@@ -25,7 +25,7 @@ type accessState struct {
 
 // updateReadOnlyFlags sets or clears the read-only flags of the block devices, and drops their page cache where
 // peers change the data. A flag that an administrator has set stays until the accessState changes. The
-// caller has the turn.
+// caller holds the admin lock.
 func (r *resource) updateReadOnlyFlags(ctx context.Context) error {
 	s := r.reportUnseenUsers(ctx)
 	primary := s.Role == state.Primary || r.isPrimary()
@@ -76,9 +76,8 @@ func (r *resource) isReadOnly(v *volume) bool {
 	return ours && err == nil && driver.IsReadOnly(int(v.minor))
 }
 
-// writablePatience is how long a request waits for the read-only flag to be cleared. The wait needs a
-// limit, because clearing the flag needs the turn, and the goroutine that has the turn may be waiting
-// for this request.
+// writableTimeout is how long a request waits for the read-only flag to be cleared. The wait needs a limit, because
+// clearing the flag needs the admin lock, whose holder may be waiting for this request.
 const writablePatience = 3 * time.Second
 
 // awaitWritable waits until the block device is writable. It returns false after writablePatience.

@@ -61,7 +61,7 @@ func (r *resource) reconcileOnce() (done bool) {
 }
 
 // reconcileDevices gives each volume that has a size a device that fits it, and brings the read-only flags
-// and udev up to date. It logs an error unless that is the same as the last one. The caller has the turn.
+// and udev up to date. It logs an error unless that is the same as the last one. The caller holds the admin lock.
 func (r *resource) reconcileDevices(ctx context.Context) error {
 	if !r.isPrimary() {
 		r.thaw()

@@ -25,7 +25,7 @@ import (
 func (n *Node) Recover(ctx context.Context) error {
 	records, err := journal.ReadAll(kept.Journal.Folder(n.cfg.RunDir), func(name string) bool { return n.find(name) == nil })
 	all := n.loadRecords(records)
-	if !n.takesTurns.Swap(false) { // Resources that run have files in use, and a planned end leaves no others.
+	if !n.takesTurns.Swap(false) { // After RecoverBatch the running resources have files in use, and a planned shutdown leaves no stray ones.
 		n.sweepFiles(records)
 	}
 	failed := n.rebuildAll(ctx, all)
@@ -103,7 +103,7 @@ func (r *resource) rebuildInTurn(ctx context.Context) error {
 }
 
 // rebuild starts a new engine for a resource whose old one is dead, and configures it as the old one
-// was. The caller has the turn.
+// was. The caller holds the admin lock.
 func (r *resource) rebuild(ctx context.Context) (err error) {
 	early := r.noCrashSuspected
 	back := make(chan struct{})
@@ -190,8 +190,9 @@ func (r *resource) keptCache(v *volume) bool {
 // diskPatience is how long the last I/O of a dead daemon may keep a backing device busy.
 const diskPatience = 5 * time.Second
 
-// reattach attaches the backing device again. If that fails, the volume goes on Diskless. A disk that still has
-// requests of the previous daemon is treated like one that was left behind, where the core could have left it behind.
+// attachAfterRestart attaches the backing device that the previous engine had. If that fails, the volume goes on
+// Diskless. A disk that still has requests of the previous daemon in flight is reattached later, if the core could have
+// detached it as hung.
 func (r *resource) reattach(ctx context.Context, v *volume) {
 	r.mu.Lock()
 	conf := v.disk
@@ -223,9 +224,8 @@ func (r *resource) reattach(ctx context.Context, v *volume) {
 	}
 }
 
-// exposures returns, by volume, the generation of the data that applications have seen. It prefers the
-// note of the dead engine. Where that engine had no room for a note it uses the journal, which may lag
-// behind.
+// exposures returns, by volume, the generation of the data that applications have seen. It prefers the request journal
+// of the dead engine. For a volume that did not fit in there it uses the resource's journal, which may lag behind.
 func (r *resource) exposures() map[int]replication.Shown {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -19,7 +19,7 @@ type refusedIO struct {
 	writerRefusedAt   time.Time                 // When a request last waited in vain for a promotion.
 	impatientMount    int                       // The process id of the last mount(8) that has waited in vain for a peer.
 	writes            map[uint32]*refusedWrites // It is indexed by volume.
-	blindUntil        map[uint32]time.Duration  // Until when, since boot, a volume may have looked blank; see blindformat.go.
+	blindUntil        map[uint32]time.Duration  // Until when, since boot, a volume may have seemed blank; see formatguard.go.
 
 	// keepsClients says that clients of sockets keep their connections after a forced demotion; see
 	// forceddemotion.go.

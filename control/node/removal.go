@@ -20,19 +20,21 @@ import (
 	"github.com/urbd/urbd/transport/tcp"
 )
 
-// Nodes that were removed in their absence may have a majority of the configuration that they know. This file keeps them
-// from going on as a second cluster.
+// Nodes that were removed in their absence may have a majority of the configuration that they know. This file keeps
+// them from going on as a second cluster, by three rules:
 //
-//  1. A node that stays answers each of them at its port, and says that it has been removed.
-//  2. A node that has heard this connects to no other peer, so it has no vote. It gives no view, is promoted only by force,
-//     and its promoter runs no service. That outlasts a reboot.
-//  3. It goes on calling the peer that has said so. It is a member again when that peer lets it in, or is itself removed
-//     from the configuration here. So a node that is merely configured before its peers are needs no command.
+//  1. A remaining node answers each removed node at its port, and says that it has been removed.
+//  2. A node that has got this notice connects to no other peer, so it has no vote. It opens no view, is promoted only
+//     by force, and its promoter runs no service. That outlasts a reboot.
+//  3. The removed node goes on dialing the peer that sent the notice. It is a member again when that peer lets it in, or
+//     is itself removed from the local configuration. So a node that is merely configured before its peers needs no command.
 
-// callLifetime is how long a removed node counts as running after a call. It calls once in each connect-int.
+// callLifetime is how long a removed node counts as running after its last attempt to connect. It tries once in each
+// connect-int.
 const callLifetime = time.Minute
 
-// removal has both sides of that.
+// removal has the state of both sides: whether this node has been removed, and which removed nodes try to connect to
+// it.
 type removal struct {
 	changed chan struct{} // It wakes dismissLoop.
 	storing sync.Mutex    // It is held while by changes and is stored.
@@ -52,7 +54,7 @@ func (r *resource) loadRemoval() {
 	}
 }
 
-// wake never waits.
+// wake has notifyRemovedLoop plan its notices again. It never waits.
 func (m *removal) wake() {
 	select {
 	case m.changed <- struct{}{}:
@@ -69,13 +71,13 @@ func (m *removal) addFacts(f *genl.ResourceFacts) {
 	}
 }
 
-// A dismissal is how one removed node is answered.
+// A removalNotice says how one removed node is answered.
 type dismissal struct {
 	peer uint8
 	plan *dialPlan
 }
 
-// dismissLoop is rule 1. It begins anew when the connections have changed.
+// notifyRemovedLoop implements rule 1. It restarts its listeners when the connections have changed.
 func (r *resource) dismissLoop() {
 	var current []dismissal
 	var answering sync.WaitGroup
@@ -104,8 +106,8 @@ func (r *resource) dismissLoop() {
 	}
 }
 
-// planDismissals takes the options of a present connection. It uses only the ports of such connections, and leaves out
-// every address from which a present peer may call.
+// planRemovalNotices returns a notice for each removed node, with the options of a current connection. It uses only the
+// ports of current connections, and leaves out every address from which a current peer may connect.
 func (r *resource) planDismissals(nodes []removed.Node) (all []dismissal) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -133,7 +135,7 @@ func (r *resource) planDismissals(nodes []removed.Node) (all []dismissal) {
 	return all
 }
 
-// connectionNamed returns nil if there is none. r.mu is held.
+// connectionNamed returns the connection to the peer of that name, or nil. r.mu is held.
 func (r *resource) connectionNamed(name string) *connection {
 	if i := slices.IndexFunc(r.conns, func(c *connection) bool { return c.net.Name == name }); i >= 0 {
 		return r.conns[i]
@@ -143,7 +145,7 @@ func (r *resource) connectionNamed(name string) *connection {
 
 func (r *resource) dismiss(ctx context.Context, d dismissal) {
 	name, p := d.plan.net.Name, r.dialParams(ctx, d.peer, d.plan)
-	// The node-id may be that of a present peer by now, so nothing is noted under it.
+	// The node-id may belong to a current peer by now, so nothing is recorded under it.
 	p.Memory, p.Trouble, p.Log = nil, nil, r.log
 	if p.TLS != nil {
 		p.TLS.Met = func(*ktls.Meeting) {}
@@ -160,7 +162,7 @@ func (r *resource) dismiss(ctx context.Context, d dismissal) {
 	})
 }
 
-// readmit is called when a peer gets a path.
+// readmit takes a peer off the list of removed nodes when it gets a path.
 func (r *resource) readmit(c *connection, path control.Path) {
 	if err := removed.Readmit(r.home, c.net.Name, path.PeerAddr.Addr()); err != nil {
 		r.log.Warn().EmbedObject(logbook.Shown).Err(err).Msg("the list of removed nodes cannot be brought up to date")
@@ -176,7 +178,7 @@ func (r *resource) removedBy() string {
 	return r.removal.by
 }
 
-// refuseIfRemoved returns nil on a member.
+// refuseIfRemoved returns an error if this node has been removed from the resource.
 func (r *resource) refuseIfRemoved() error {
 	if by := r.removedBy(); by != "" {
 		return fmt.Errorf("%s has gone on without this node, which has been removed from %s. 'urbdadm health %[2]s' says what to do", by, r.name())
@@ -184,7 +186,8 @@ func (r *resource) refuseIfRemoved() error {
 	return nil
 }
 
-// changeRemovedBy does nothing unless the present value is from. The new value holds at once, and is stored soon.
+// changeRemovedBy replaces the name of the peer that has removed this node, if that name is from. The new value applies
+// at once, and is stored soon.
 func (r *resource) changeRemovedBy(from, to string) (hasChanged bool) {
 	m := &r.removal
 	m.mu.Lock()
@@ -214,7 +217,7 @@ func (r *resource) storeRemovedBy() {
 	}
 }
 
-// hearOfRemoval is rule 2. It takes the error of an attempt to connect to a peer.
+// onRemovalNotice implements rule 2. err is the error of an attempt to connect to a peer, and may be any error.
 func (r *resource) hearOfRemoval(peer string, err error) {
 	if !errors.Is(err, tcp.ErrRemoved) || !r.changeRemovedBy("", peer) {
 		return
@@ -225,7 +228,8 @@ func (r *resource) hearOfRemoval(peer string, err error) {
 	})
 }
 
-// leaveOtherPeers has all connections but one begin anew, so that they wait in awaitMembership. The caller has the turn.
+// leaveOtherPeers restarts all connections but one, so that they wait in awaitMembership. The caller holds the admin
+// lock.
 func (r *resource) leaveOtherPeers(except string) control.Result {
 	r.mu.Lock()
 	others := slices.DeleteFunc(slices.Clone(r.conns), func(c *connection) bool { return c.net.Name == except || !c.wanted })
@@ -254,7 +258,8 @@ func (r *resource) awaitMembership(ctx context.Context, peer uint8) {
 	}
 }
 
-// dropRemovalByStranger is the second half of rule 3. It is called when the connections are as the configuration has them.
+// dropRemovalByFormerPeer implements the second half of rule 3. It is called when the connections match the
+// configuration.
 func (r *resource) dropRemovalByStranger() {
 	by := r.removedBy()
 	r.mu.Lock()

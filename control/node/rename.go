@@ -42,7 +42,7 @@ func (n *Node) roots() kept.Roots {
 	return roots
 }
 
-// rereadKnownDisks is called after notes of disks may have been moved.
+// rereadKnownDisks is called after the records of disks may have been moved.
 func (n *Node) rereadKnownDisks() {
 	if n.knownDisks != nil {
 		n.knownDisks.Reread()
@@ -63,8 +63,8 @@ func (r *resource) rename(to string) error {
 	return r.home.Rename(to, func(takeName func()) error { return r.renameJournal(to, takeName) })
 }
 
-// renameJournal is the step that decides. Whenever the daemon dies, the next one finds the resource under exactly one
-// name, together with the notes of its requests, and gathers the other files under that name.
+// renameJournal is the commit point of a rename. Whenever the daemon dies, the next one finds the resource under
+// exactly one name, together with its request journal, and moves the other files to that name.
 func (r *resource) renameJournal(to string, takeName func()) error {
 	r.journalMu.Lock()
 	defer r.journalMu.Unlock()

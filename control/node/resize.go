@@ -17,9 +17,10 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// Resize implements control.Backend. If the kernel can resize a live block device, the device follows the
-// volume. On an older kernel the device is made anew, provided that nobody has it open. Otherwise nothing
-// changes. While a disk is being zeroed the answer has state.CauseZeroing, and the tool asks again. If the request waited, it
+// Resize implements control.Backend. If the kernel can resize a live block device, the device follows the volume. On an
+// older kernel the device is made anew, provided that nobody has it open. Otherwise nothing changes.
+//
+// While a disk is being zeroed the answer has state.CauseZeroing, and the tool asks again. If the request waited, it
 // would hold up all other commands.
 func (n *Node) Resize(ctx context.Context, minor uint32, p genl.ResizeParms) control.Result {
 	return n.changeVolume(ctx, minor, func(r *resource, v *volume) control.Result {
@@ -31,7 +32,7 @@ func (n *Node) Resize(ctx context.Context, minor uint32, p genl.ResizeParms) con
 	})
 }
 
-// resizeAsTold makes one attempt at an administrator's resize. The caller has the turn.
+// resizeAsTold makes one attempt at an administrator's resize. The caller holds the admin lock.
 func (r *resource) resizeAsTold(ctx context.Context, v *volume, p genl.ResizeParms) control.Result {
 	res := r.resize(ctx, v, &p, false)
 	if res.Succeeded() && !p.OnlyRoom {
@@ -68,7 +69,7 @@ func (r *resource) keepSizeOption(v *volume, size uint64) (changed bool) {
 	return changed
 }
 
-// peerPatience is how long the resize of a peer may wait for the resource's turn.
+// peerResizeTimeout is how long the resize of a peer may wait for the admin lock.
 const peerPatience = 10 * time.Second
 
 // onPeerResize serves as engine.Config.Resize. A peer is resizing a volume, and wants to know how large
@@ -100,7 +101,7 @@ func (r *resource) onPeerResize(x replication.Resize) {
 		switch res := r.resize(ctx, v, &genl.ResizeParms{Size: uint64(x.Size), KeepData: x.KeepsData, NoResync: x.AssumesClean}, true); {
 		case res.Code == resizeLater:
 			r.command(r.life, &replication.Command{Kind: replication.CmdResize, Vol: x.Vol, Asked: true, IsZeroing: x.Zeroes})
-			if !x.Zeroes { // That peer does not come back.
+			if !x.Zeroes { // That peer does not repeat its request.
 				r.growWhenZeroed(v, r.zeroingOf(v), x.Size)
 			}
 		case !res.Succeeded():
@@ -117,7 +118,7 @@ func (r *resource) declinePeerResize(vol int, inUse bool) {
 }
 
 // resize measures the backing device again, and has the core resize the volume. asked is false for an
-// administrator's command, and true if a peer or measureGrownDisks has asked. The caller has the turn.
+// administrator's command, and true if a peer or measureGrownDisks has asked. The caller holds the admin lock.
 func (r *resource) resize(ctx context.Context, v *volume, p *genl.ResizeParms, asked bool) control.Result {
 	b := r.backingOf(v)
 	if b == nil {
@@ -141,7 +142,7 @@ func (r *resource) resize(ctx context.Context, v *volume, p *genl.ResizeParms, a
 	hadSums, zeroes := b.Sums != nil, !asked && b.MD.Super.RoomLimit != 0 && !p.KeepData && !p.NoResync
 	before := b.Zeroing()
 	switch res = r.readyRoom(v, b, k, p, asked); {
-	case r.backingOf(v) != b: // A forced detach does not wait for the turn.
+	case r.backingOf(v) != b: // A forced detach does not wait for the admin lock.
 		return control.Code(genl.ErrNoDisk)
 	case res.Code == resizeLater && p.OnlyRoom:
 		return control.OK()
@@ -153,7 +154,7 @@ func (r *resource) resize(ctx context.Context, v *volume, p *genl.ResizeParms, a
 		res.Info = append(res.Info, r.resumeSumsAfterResize(v, b, hadSums)...)
 		return res
 	}
-	if asked { // The size is the peer's business. It has only said how much room to leave.
+	if asked { // The peer decides the size. Its request has only said how much room to prepare.
 		p = &genl.ResizeParms{}
 	}
 	removed := false
@@ -335,7 +336,7 @@ func (r *resource) pinSizes(on bool) {
 // measureGrownDisks makes use of the new space of backing devices that have grown since they were
 // attached, as DRBD 9 does when it connects. A peer that has grown meanwhile would otherwise refuse us as
 // too small. The volume itself grows only when all disks have room. A Primary waits for the resize
-// command, because its device may be in use. The caller has the turn.
+// command, because its device may be in use. The caller holds the admin lock.
 func (r *resource) measureGrownDisks(ctx context.Context) {
 	if r.isPrimary() || r.anyPeerEstablished() {
 		return

@@ -27,22 +27,22 @@ const maxNodes = 32
 
 // resource is one resource with its engine.
 //
-// A goroutine that changes the resource has to have its turn. That may be a command, the promotion after a
-// restart, or the replacement of an engine, and it may take long. mu guards the fields that snapshots, the
-// tracer and dialers read meanwhile, and is held only for moments.
+// A goroutine that changes the resource holds its admin lock, like adm_mutex in DRBD. That may be a command, the
+// promotion after a restart, or the replacement of an engine, and it may take long. mu guards the fields that
+// snapshots, the tracer and dialers read meanwhile, and is held only for moments.
 type resource struct {
 	followersMu sync.Mutex // It is held from the instant of a view until the followers have its changes.
 
 	n    *Node
 	log  zerolog.Logger
-	home *kept.Home // It has the name.
+	home *kept.Home // It knows the resource's name, and where its files are.
 
 	peerNames [maxNodes]atomic.Pointer[string] // It is indexed by node-id; see notePeerName.
 
-	turn    chan struct{}   // It holds an element while a goroutine has the turn.
+	turn    chan struct{}   // It holds an element while the admin lock is taken. It is a channel so that a wait can be cancelled.
 	life    context.Context // It ends when the resource is stopped.
 	endLife context.CancelFunc
-	tasks   sync.WaitGroup // The goroutines of spawn, which end with life.
+	tasks   sync.WaitGroup // The goroutines of spawn, which end with lifetime.
 
 	leaveOnce func() error // It is leaveToNextDaemon. A second call waits for the first.
 
@@ -54,8 +54,8 @@ type resource struct {
 	reconcileDue         chan struct{}       // It wakes reconcileLoop.
 	awaitsClose          atomic.Bool         // The openWatcher is to wake reconcileLoop when no device is open.
 	isPromotingForKernel atomic.Bool         // See promoteForKernel.
-	freezers             []*frontend.Freezer // Only the goroutine that has the turn may use this field.
-	deviceTrouble        string              // The last error that reconcileDevices has logged. The turn guards it.
+	freezers             []*frontend.Freezer // The admin lock guards this field.
+	deviceTrouble        string              // The last error that reconcileDevices has logged. The admin lock guards it.
 
 	journalMu sync.Mutex // It is held while the record is written, renamed or removed.
 
@@ -75,10 +75,10 @@ type resource struct {
 	mu               sync.Mutex // It guards the fields from here to accessChanged.
 	opts             control.ResourceOpts
 	engine           *engine.Engine
-	notebook         *engine.Notebook          // The engine notes its requests here, for its successor.
+	notebook         *engine.Notebook          // The engine records its requests in flight here, for its successor.
 	noCrashSuspected bool                      // The previous daemon did not crash, so no request is suspected of crashing engines.
-	notedExposures   map[int]replication.Shown // What the previous engine noted of the data that applications saw, by volume.
-	doubtedCaches    []int                     // The volumes of which the previous engine noted that their data may have lost a cache.
+	notedExposures   map[int]replication.Shown // The data that applications saw, by volume, according to the previous engine.
+	doubtedCaches    []int                     // The volumes that may have lost cached writes, according to the previous engine.
 	volumes          []*volume
 	conns            []*connection
 	role             role      // A new engine is given this role again.
@@ -105,7 +105,7 @@ type resource struct {
 	voteFails   bool
 	hasVoteFile bool // A vote has been loaded or stored.
 
-	sightingsMu   sync.Mutex // The same for the sightings, for which no vote may wait. It guards the next field.
+	sightingsMu   sync.Mutex // It is like voteMu for the files beside a vote, for which no vote may wait. It guards the next field.
 	sightingsFail [len(sightingsFiles)]bool
 
 	// predecessorKeptNoVotes says that the resource was taken over from a daemon that kept no votes, and
@@ -128,10 +128,10 @@ type volume struct {
 	stamp        uint64            // The device UUID of the meta data that were attached last.
 	sums         scrub.Sums        // What the engine was last told of the disk's checksums.
 	offersSums   atomic.Bool       // urbdadm manages the volume, and has sent genl.ChecksumsOffer.
-	counted      countedDamage     // What the keeper of the scrubs was told of the damage to the checksums.
+	counted      countedDamage     // The damage to the checksums that the scrub manager has counted.
 	comeback     comeback
 	followers    views.Followers // It is guarded by resource.followersMu.
-	bequest      *views.Bequest  // The last daemon's noted changes, until the disk is attached again.
+	bequest      *views.Bequest  // The changed blocks that the last daemon had tracked, until the disk is attached again.
 
 	attaching string // The path of the backing device while the core is attaching it. Events show it.
 }
@@ -147,7 +147,7 @@ type connection struct {
 	// if the peer was connected.
 	absentAt time.Duration
 	// anySecret is true for a connection with a secret that the journal says was never checked. The peer may have
-	// another secret, and an upgrade must not part the nodes. It lasts until the options of the secret change.
+	// another secret, and an upgrade must not disconnect the nodes. It lasts until the options of the secret change.
 	anySecret bool
 }
 
@@ -175,7 +175,7 @@ func (n *Node) newResource(name string) *resource {
 	return r
 }
 
-// name returns the present name of the resource. Only a goroutine that has the turn changes it.
+// name returns the present name of the resource. Only the holder of the admin lock changes it.
 func (r *resource) name() string {
 	return r.home.Name()
 }
@@ -186,7 +186,7 @@ func (r *resource) logName(e *zerolog.Event, _ zerolog.Level, _ string) { e.Str(
 // errGone is the error of anything that is tried on a resource which is being stopped.
 var errGone = errors.New("the resource is being stopped")
 
-// takeTurn waits until the caller has the resource's turn.
+// lockAdmin waits for the resource's admin lock. It fails if ctx ends or the resource is stopped first.
 func (r *resource) takeTurn(ctx context.Context) error {
 	if r.life.Err() != nil {
 		return errGone
@@ -201,7 +201,7 @@ func (r *resource) takeTurn(ctx context.Context) error {
 	}
 }
 
-// endTurn ends the caller's turn.
+// unlockAdmin releases the admin lock.
 func (r *resource) endTurn() { <-r.turn }
 
 // spawn runs f in a goroutine for which stop waits. It does nothing once the resource is being stopped.
@@ -336,7 +336,7 @@ func (n *Node) DelResource(ctx context.Context, name string) control.Result {
 	})
 }
 
-// remove ends a resource that has no disk and no connection in use. The caller has the turn.
+// remove ends a resource that has no disk and no connection in use. The caller holds the admin lock.
 func (r *resource) remove() {
 	if err := r.stop(); err != nil {
 		r.log.Warn().Err(err).Msg("engine ended with an error")

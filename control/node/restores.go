@@ -15,7 +15,7 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file connects a resource with the keeper that remembers an unfinished restore.
+// This file connects a resource with the manager that tracks an unfinished restore.
 
 // SetRestore notes that a restore of a resource begins, or is over.
 func (n *Node) SetRestore(name string, next control.Restore) control.Result {
@@ -52,7 +52,8 @@ func (r *resource) refuseHalfRestored(minor uint32) error {
 	return errors.New(last.Refusal(r.name()))
 }
 
-// checkNoRestoreSince refuses a view whose instant may lie within a restore. before is the record from before that instant.
+// checkNoRestoreSince refuses a view whose point in time may lie within a restore. before is the record from before
+// that point.
 func (r *resource) checkNoRestoreSince(before control.Restore) error {
 	switch now := r.lastRestore(); {
 	case now.IsUnfinished():
@@ -88,7 +89,9 @@ func (x restoredResource) Send(ctx context.Context, node uint8, n unfinished.Not
 	return x.r.sendNote(ctx, node, topicRestore, n)
 }
 
-// Withhold leaves a command that has failed to the keeper's next step, which follows each change of a state.
+// Withhold keeps half-restored volumes from becoming UpToDate here before the record of the restore is stored. It
+// pauses their resyncs, and with invalidates it also invalidates their disks. A command that fails is left to the
+// manager's next step, which follows each change of state.
 func (x restoredResource) Withhold(ctx context.Context, volumes []int, invalidates bool) {
 	r := x.r
 	if len(volumes) == 0 && len(x.paused) == 0 || r.takeTurn(ctx) != nil {
@@ -128,7 +131,8 @@ func (x restoredResource) Withhold(ctx context.Context, volumes []int, invalidat
 	}
 }
 
-// diskStamps also has the disks that have been detached, because they may come back.
+// diskStamps returns the device UUID of each volume's disk. It includes detached disks, because they may be attached
+// again.
 func (r *resource) diskStamps() gossip.Stamps {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -151,7 +155,8 @@ func (r *resource) restoreView(s *replication.Status) unfinished.View {
 	return view
 }
 
-// vouches reports whether each volume has the peer's data here, or has no data that could be used without a resync.
+// hasDataOfPeer reports whether each local volume has the peer's data, or has no data that could be used without a
+// resync.
 func vouches(s *replication.Status, c *replication.ConnStatus) bool {
 	return !slices.ContainsFunc(s.Devices, func(d replication.DeviceStatus) bool {
 		isLevel := func(p replication.PeerDeviceStatus) bool {

@@ -29,11 +29,11 @@ const (
 
 func (o role) primary() bool { return o >= openedPrimary }
 
-// withRoleLock runs f with roleMu held. The lock is needed because both commands and openers change the
-// role. f may wait for the core, but never for the turn or for a block device.
+// withRoleLock runs f with roleMu held. The lock is needed because both commands and openers change the role. f may
+// wait for the core, but never for the admin lock or for a block device.
 //
-// If ctx ends, withRoleLock returns but f goes on, as the core does. So the role that f notes is always
-// the role that the core has.
+// If ctx ends, withRoleLock returns but f goes on, as the core does. So the role that f notes is always the role that
+// the core has.
 func (r *resource) withRoleLock(ctx context.Context, f func() control.Result) control.Result {
 	done := make(chan control.Result, 1)
 	r.spawn(func() {
@@ -238,10 +238,10 @@ func (r *resource) tearDownDevices(ctx context.Context, made []*volume) error {
 	return errors.Join(errs...)
 }
 
-// undoPromotion cleans up after a promotion whose prepared devices could not be started. made are the
-// volumes whose block devices are new. A resource that was Primary before stays Primary.
+// undoPromotion cleans up after a promotion whose prepared devices could not be started. made are the volumes whose
+// block devices are new. A resource that was Primary before stays Primary.
 //
-// A new generation that the record names is kept, because the disk would otherwise cease to be current (promise 3).
+// A new generation that the record names is kept, because the disk would otherwise cease to be current.
 func (r *resource) undoPromotion(ctx context.Context, why error, made []*volume, was role) control.Result {
 	why = errors.Join(why, r.tearDownDevices(ctx, made))
 	if !was.primary() {
@@ -284,7 +284,7 @@ func (n *Node) Secondary(ctx context.Context, name string, force bool) control.R
 
 // unservedDevicesOfPrimary returns the volumes whose block devices a Primary has not taken over from the previous
 // daemon. The kernel cannot be asked for their users. So they must not outlast a demotion, or a request that still
-// waits in one could overwrite what another Primary has written since. The caller has the turn.
+// waits in one could overwrite what another Primary has written since. The caller holds the admin lock.
 func (r *resource) unservedDevicesOfPrimary() (vols []*volume) {
 	for _, v := range r.volumeList() {
 		if r.isPrimary() && v.dev != nil && (!v.dev.served || v.dev.recovering) && r.n.socketPath(v.minor) == "" {

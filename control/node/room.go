@@ -17,23 +17,27 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file makes the new part of a volume read as zeroes. A disk offers no room beyond md.Superblock.RoomLimit:
+// This file makes the new part of a grown volume read as zeroes. The room of a disk is the capacity that is left for
+// the volume beside the meta data and the checksums. A disk offers no room beyond md.Superblock.RoomLimit:
 //
 //	the meta data and the checksums move -> the room beyond the limit is zeroed -> a higher limit is stable -> the volume grows
 //
-// Nothing below the limit is ever zeroed, so a volume that has shrunk gets its data back. A disk gets a limit when urbdadm
-// first uses it, and that is all the room it has then, unless init or apply has given it the size of the volume. Under
-// DRBD's names it gets none, because a caller such as LINSTOR prepares its disks itself, and does not wait.
+// Nothing below the limit is ever zeroed, so a volume that has shrunk gets its data back. A disk gets a limit when
+// urbdadm first uses it. The limit is all the room that the disk has then, unless init or apply has given it the size
+// of the volume. A disk that is managed through drbdadm or drbdsetup gets no limit, because a caller such as LINSTOR
+// prepares its disks itself, and does not wait.
 //
-// The zeroes are written outside the resource's turn. The callers of the functions here have the turn, unless it says otherwise.
+// The zeroes are written without the admin lock. The callers of the functions here hold that lock, unless a comment
+// says otherwise.
 
-// zeroingPatience is how long the resource's turn waits for a zeroing after its start. That is enough for a disk that unmaps.
+// quickZeroingTimeout is how long after the start of a zeroing the holder of the admin lock waits for it. That is
+// enough for a disk that unmaps.
 const zeroingPatience = 2 * time.Second
 
 // resizeLater is the code of a resize that has to be repeated when the zeroes are written.
 const resizeLater = genl.RetCode(replication.ResizeLater)
 
-// limitRoom stores another limit. isZeroed says that the room which it adds has been zeroed.
+// limitRoom stores a new limit in the superblock. isZeroed says that the room which it adds has been zeroed.
 func (r *resource) limitRoom(v *volume, b *bind.Backing, limit unit.Sector, isZeroed bool) control.Result {
 	b.DropZeroing()
 	hasSpareRoom := b.MD.Super.HasSpareRoom && limit < b.Room()
@@ -52,7 +56,7 @@ func (r *resource) beginToLimitRoom(v *volume, b *bind.Backing) control.Result {
 	return r.limitRoom(v, b, b.Room(), false)
 }
 
-// keepRoom has a disk offer its room up to end as it is.
+// keepRoom raises the limit of a disk to end, without zeroing the room that this adds.
 func (r *resource) keepRoom(v *volume, b *bind.Backing, end unit.Sector) control.Result {
 	if limit := b.MD.Super.RoomLimit; limit == 0 || end <= limit {
 		return control.OK()
@@ -60,14 +64,15 @@ func (r *resource) keepRoom(v *volume, b *bind.Backing, end unit.Sector) control
 	return r.limitRoom(v, b, end, false)
 }
 
-// leaveRoomBeyond comes before meta data or checksums take the disk from end on.
+// leaveRoomBeyond stops a zeroing that reaches beyond end. It is called before meta data or checksums are moved there.
 func leaveRoomBeyond(b *bind.Backing, end unit.Sector) {
 	if z := b.Zeroing(); z != nil && z.End > end {
 		b.DropZeroing()
 	}
 }
 
-// lowerRoomLimit follows that, so that their place is zeroed when they leave it. If it fails, the next attach does it.
+// lowerRoomLimit lowers the limit after meta data or checksums have taken some of the room, so that their area is
+// zeroed when they leave it. If that fails, the next attach does it.
 func (r *resource) lowerRoomLimit(v *volume, b *bind.Backing) {
 	if b.Room() < b.MD.Super.RoomLimit {
 		r.limitRoom(v, b, b.Room(), false)
@@ -80,7 +85,7 @@ func (r *resource) zeroRoom(v *volume, b *bind.Backing, end unit.Sector) (*bind.
 	if z := b.Zeroing(); z != nil && z.From == limit && z.End >= end {
 		return z, nil
 	}
-	// What a new disk holds has been given up, or it would not have a limit yet.
+	// A new disk is not checked: its contents have been given up, or it would not have a limit yet.
 	if isNew := b.MD.Super.EffectiveSize == 0 && r.backingOf(v) != b; !isNew {
 		if found, _, err := signature.Read(b.Data, uint64(b.Data.Size())); err == nil && found.Bytes > limit.Bytes() {
 			return nil, fmt.Errorf("the %s on %s reaches into the new room, which would be zeroed. Run 'urbdadm resize %s --keep-data' to keep it",
@@ -106,7 +111,7 @@ func (r *resource) awaitZeroing(z *bind.Zeroing, patience time.Duration) bool {
 	return isClosed(z.Ended)
 }
 
-// takeZeroes raises the limit if a zeroing has ended. If that has failed, the next attempt begins anew.
+// commitZeroing raises the limit if a zeroing has ended. If the zeroing has failed, the next attempt starts a new one.
 func (r *resource) takeZeroes(v *volume, b *bind.Backing) control.Result {
 	z := b.Zeroing()
 	switch {
@@ -119,7 +124,8 @@ func (r *resource) takeZeroes(v *volume, b *bind.Backing) control.Result {
 	return r.limitRoom(v, b, z.End, true)
 }
 
-// readyRoom comes before a resize, for which the disk has the capacity k. It returns resizeLater while the room is being zeroed.
+// prepareRoom makes the room available that a resize needs. k is the disk's new capacity. It returns resizeLater while
+// the room is being zeroed.
 func (r *resource) readyRoom(v *volume, b *bind.Backing, k *replication.Capacity, p *genl.ResizeParms, asked bool) control.Result {
 	leaveRoomBeyond(b, k.MaxSize)
 	if res := r.takeZeroes(v, b); !res.Succeeded() {
@@ -211,8 +217,9 @@ func (r *resource) warnOfUnusedRoom(v *volume, why ...string) {
 	r.log.Warn().Uint32("volume", v.number).Strs("why", why).Msg("the lower disk has grown, but its room is not used: run urbdadm resize")
 }
 
-// growWhenZeroed resizes the volume after z, in the place of a growth that would have taken place by itself on a quick disk.
-// size is what that growth has asked for, or 0 for the option size. z may be nil. The caller need not have the turn.
+// growWhenZeroed resizes the volume once z has ended. It completes a growth that would have happened at once on a quick
+// disk. size is what that growth has asked for, or 0 for the option size. z may be nil. The caller need not hold the
+// admin lock.
 func (r *resource) growWhenZeroed(v *volume, z *bind.Zeroing, size unit.Sector) {
 	if z == nil {
 		return
@@ -233,7 +240,7 @@ func (r *resource) growWhenZeroed(v *volume, z *bind.Zeroing, size unit.Sector) 
 	})
 }
 
-// growOverZeroes makes one attempt for growWhenZeroed. The caller does not have the turn.
+// growOverZeroes makes one attempt for growWhenZeroed. The caller does not hold the admin lock.
 func (r *resource) growOverZeroes(v *volume, size unit.Sector) genl.RetCode {
 	return r.n.changeVolume(r.life, v.minor, func(_ *resource, now *volume) control.Result {
 		st, err := r.sizedStatus(v)
@@ -254,13 +261,14 @@ func (r *resource) growOverZeroes(v *volume, size unit.Sector) genl.RetCode {
 	}).Code
 }
 
-// zeroRoomOfSums follows the removal of a disk's checksums, so that the volume can grow over their room by itself.
+// zeroRoomOfChecksums zeroes the area of a disk's checksums after their removal, so that the volume can grow over it by
+// itself.
 func (r *resource) zeroRoomOfSums(v *volume, b *bind.Backing) {
 	if limit := b.MD.Super.RoomLimit; limit == 0 || b.Room() <= limit || b.MD.Super.HasSpareRoom {
 		return
 	}
 	if z, err := r.zeroRoom(v, b, b.Room()); err == nil && r.awaitZeroing(z, zeroingPatience) {
-		r.takeZeroes(v, b) // After any failure the next resize zeroes the room, and tells.
+		r.takeZeroes(v, b) // After a failure the next resize zeroes the room, and reports its error.
 	}
 }
 
@@ -272,7 +280,7 @@ func (r *resource) describeZeroing(v *volume) string {
 	return "Another node is still zeroing its new room, or is busy."
 }
 
-// zeroingOf returns the last zeroing of a volume's disk, or nil. The caller need not have the turn.
+// zeroingOf returns the last zeroing of a volume's disk, or nil. The caller need not hold the admin lock.
 func (r *resource) zeroingOf(v *volume) *bind.Zeroing {
 	if b := r.backingOf(v); b != nil {
 		return b.Zeroing()
@@ -281,7 +289,7 @@ func (r *resource) zeroingOf(v *volume) *bind.Zeroing {
 }
 
 // keepRoomForPeer answers a replication.Resize with HasGrown. The room is not zeroed, because the volume has data there.
-// The core asks again at each attempt to connect. The caller does not have the turn.
+// The core asks again at each attempt to connect. The caller does not hold the admin lock.
 func (r *resource) keepRoomForPeer(x replication.Resize) {
 	ctx, cancel := context.WithTimeout(r.life, peerPatience)
 	defer cancel()

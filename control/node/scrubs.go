@@ -24,7 +24,7 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file connects a resource with the keeper of its scrubs.
+// This file connects a resource with its scrub manager.
 
 // BeginScrub begins a scrub of a resource, or goes on with one.
 func (n *Node) BeginScrub(name string, o control.ScrubOptions, anew bool) control.Result {
@@ -150,7 +150,7 @@ func (x scrubbedResource) View() scrub.View {
 	return v
 }
 
-// scrubbedVolume describes a volume to the keeper. The caller holds r.mu.
+// scrubbedVolume describes a volume to the scrub manager. The caller holds r.mu.
 func (r *resource) scrubbedVolume(vol *volume, s *replication.Status) scrub.Volume {
 	ours := vol.snapshot(s, false)
 	v := scrub.Volume{Number: vol.number, Bytes: ours.Stats.Size * 512,

@@ -12,8 +12,8 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file carries the notes of a service's promoters between the nodes. A promoter hands its note to its daemon after each
-// change and every five seconds, and the peers show it among their facts. The daemon does not look into a note.
+// This file carries the notes of a service's promoters between the nodes. A promoter hands its note to its daemon after
+// each change and every five seconds, and the peers show it among their facts. The daemon does not interpret a note.
 
 const (
 	// noPromoter is the note for a node whose promoter is not heard.
@@ -57,7 +57,8 @@ func (r *resource) sendServiceNote(peer uint8, note jsontext.Value) {
 	_ = r.sendNote(ctx, peer, topicService, note) // The promoter repeats it.
 }
 
-// onServiceNote runs on the engine's thread. A node without a promoter says so, or it would pass for one that has not told yet.
+// onServiceNote runs on the engine's thread. A node without a promoter answers that it has none, because the peer could
+// not otherwise tell it from a node whose note has not arrived yet.
 func (r *resource) onServiceNote(from uint8, text []byte) {
 	if len(text) > genl.MaxServiceNote || !jsontext.Value(text).IsValid(jsonform.Options) {
 		return
@@ -73,7 +74,7 @@ func (r *resource) onServiceNote(from uint8, text []byte) {
 	}
 }
 
-// told returns the peers that are connected.
+// told records that the local promoter has sent a note, and returns the connected peers.
 func (s *serviceNotes) told(now time.Time) (peers []uint8) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -9,10 +9,11 @@ import (
 	"github.com/urbd/urbd/replication"
 )
 
-// This file keeps a planned end of the daemon from cutting off the writes that a slow link or disk is still at work on.
+// This file keeps a planned shutdown of the daemon from cutting off the writes that are in flight on a slow link or
+// disk.
 
-// When the daemon ends as planned, it waits for the requests under way. Those that it gives up on are issued again to the next
-// daemon, which then recovers as it does after a crash. That takes far longer than a slow link or disk does.
+// At a planned shutdown the daemon drains the requests in flight. Those that it gives up on are issued again to the
+// next daemon, which then recovers as it does after a crash. That takes far longer than a slow link or disk does.
 const (
 	restPatience = 2 * time.Second  // It gives up when nothing has moved for so long,
 	longestRest  = 10 * time.Second // or after so long in all. The peers of its other resources wait only 20 seconds for it.
@@ -37,7 +38,8 @@ func (n *Node) CheckSlowWrites() error {
 	return nil
 }
 
-// owesAnswers reports whether a peer is still at work on requests that it had before. Suspended I/O is no work.
+// owesAnswers reports whether a peer is still working on requests that it had before. Requests that are suspended do
+// not count.
 func owesAnswers(before, now *replication.Status) bool {
 	for i := range min(len(before.Conns), len(now.Conns)) {
 		was, is := before.Conns[i].Devices, now.Conns[i].Devices
@@ -50,7 +52,8 @@ func owesAnswers(before, now *replication.Status) bool {
 	return false
 }
 
-// awaitStandstill calls stands when the requests under way have made no progress for restPatience, unless ctx ends first.
+// awaitStall calls onStall when the requests in flight have made no progress for drainStallTimeout, unless ctx ends
+// first.
 func (r *resource) awaitStandstill(ctx context.Context, stands func()) {
 	for last := progressOf(r.status()); pause.For(ctx, restPatience) == nil; {
 		now := progressOf(r.status())

@@ -12,9 +12,8 @@ import (
 	"github.com/urbd/urbd/ublk/nbd"
 )
 
-// KeepSockets is the subcommand with which the daemon starts the keeper, a process that runs
-// hold.Serve. The keeper holds the sockets of the volumes and of their clients until the next daemon
-// asks for them.
+// KeepSockets is the subcommand with which the daemon starts the socket holder, a process that runs hold.Serve. It
+// holds the sockets of the volumes and of their clients until the next daemon asks for them.
 const KeepSockets = "keep-sockets"
 
 // openSockets returns a driver that serves all volumes by NBD sockets.

@@ -16,11 +16,11 @@ import (
 )
 
 // The users of a Secondary are stale if another node has written while they had a device open. The core decides that
-// (role_stale.go), and refuses the promotion. It knows every user that has read. This file tells it of the others, carries
-// its verdict over to the next daemon, and finds out when the stale users have gone.
+// (role_stale.go), and refuses the promotion. The core knows every user that has read. This file tells it of the other
+// users, carries its verdict over to the next daemon, and finds out when the stale users have gone.
 
 // reportUnseenUsers tells the core of users that may have dirty pages although they have made no request. It returns
-// the status afterwards. The caller has the turn.
+// the status afterwards. The caller holds the admin lock.
 func (r *resource) reportUnseenUsers(ctx context.Context) *replication.Status {
 	s := r.status()
 	if !s.HasUsers && !r.isPrimary() && r.whyOpensFail() == "" && r.mayHaveDirtyPages(s) {
@@ -72,8 +72,9 @@ func (r *resource) inheritUsers(ctx context.Context) {
 	}
 }
 
-// releaseStaleUsers tells the core if its stale users have gone. Otherwise it returns a *ublk.BusyError that names them.
-// It is for somebody who comes so soon after the last close that followLastClose has not seen it.
+// releaseStaleUsers tells the core if its stale users have gone. Otherwise it returns a *ublk.BusyError that names
+// them. It serves an open or a promotion that comes so soon after the last close that followLastClose has not seen the
+// close yet.
 func (r *resource) releaseStaleUsers(ctx context.Context) error {
 	if r.status().Staleness == replication.NotStale {
 		return nil
@@ -131,8 +132,9 @@ func (r *resource) refuseForStaleUsers(err error) control.Result {
 	return res
 }
 
-// refuseEarlyOpener refuses to promote the node for a write if a program has had a block device open since before a peer's
-// last write. Such a program has read nothing, or it would be a stale user. But it has made its plans before that write.
+// refuseEarlyOpener refuses to promote the node for a write if a program has had a block device open since before a
+// peer's last write. Such a program has read nothing, or it would be a stale user. But it decided what to write before
+// the peer's write.
 func (r *resource) refuseEarlyOpener() control.Result {
 	s, users := r.status(), r.n.tracker()
 	if s.PeerWroteAt == 0 || users == nil || !s.MayWrite.OK() {

@@ -47,7 +47,7 @@ func (r *resource) setSuspend(is bool) {
 // the helpers thaw the file systems, and the writes of the thawing wait for resume-io like all others.
 
 // freeze freezes the file systems on all volumes, or on none if one fails. It does nothing on a Secondary
-// or while I/O is suspended, because nothing could be written then. The caller has the turn.
+// or while I/O is suspended, because nothing could be written then. The caller holds the admin lock.
 func (r *resource) freeze(ctx context.Context) error {
 	if s := r.status(); !r.isPrimary() || s.SuspUser || s.SuspNoData || s.SuspFencing || s.SuspQuorum {
 		return nil
@@ -76,7 +76,7 @@ func (r *resource) freezeDevice(ctx context.Context, id int) error {
 }
 
 // thaw has the helpers thaw the file systems, and waits for each to end unless its writes hang. The caller
-// has the turn.
+// holds the admin lock.
 func (r *resource) thaw() {
 	for _, f := range r.freezers {
 		f.Thaw(forcedStall)

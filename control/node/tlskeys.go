@@ -14,7 +14,7 @@ import (
 	"github.com/urbd/urbd/transport/tcp"
 )
 
-// This file renews the keys of encrypted connections before they are worn out; see transport.Renewal.
+// This file renews the keys of encrypted connections before they have protected too much data; see transport.Renewal.
 
 // keyBytes returns how many bytes one key protects before it is replaced. RFC 8446 allows about 360 GiB,
 // and the difference is a reserve for the time that a renewal may take. URBD_TLS_KEY_MIB lowers the
@@ -42,8 +42,8 @@ type keyKeeper struct {
 	done         chan struct{} // It is closed when run has returned.
 }
 
-// newKeyKeeper takes over the sockets of a new connection. If the peer cannot renew keys, the keeper can
-// only warn, and it does so after twice the usual amount of data.
+// newKeyRenewer takes over the sockets of a new connection. If the peer cannot renew keys, the renewer can only warn,
+// and it does so after twice the usual amount of data.
 func (r *resource) newKeyKeeper(peer uint8, path route.Path, s *tcp.Result) *keyKeeper {
 	limit := keyBytes()
 	if !s.Renewable {
@@ -53,8 +53,8 @@ func (r *resource) newKeyKeeper(peer uint8, path route.Path, s *tcp.Result) *key
 		renewal: transport.NewRenewal(s.Data, s.Control, s.Ciphers, limit), done: make(chan struct{})}
 }
 
-// awaitKeyKeeper waits until the keyKeeper of the previous connection to a peer has ended. If that keeper
-// were still dialing, it would take the sockets that are meant for the next connection.
+// awaitKeyRenewer waits until the keyRenewer of the previous connection to a peer has ended. If that one were still
+// dialing, it would take the sockets that are meant for the next connection.
 func (r *resource) awaitKeyKeeper(peer uint8) {
 	r.mu.Lock()
 	var keys *keyKeeper

@@ -26,7 +26,7 @@ func (r *resource) writeUdevFile(v *volume) error {
 }
 
 // updateUdevRole keeps the role in the udev files up to date, for the next udev event that anybody
-// triggers. The caller has the turn.
+// triggers. The caller holds the admin lock.
 func (r *resource) updateUdevRole() error {
 	var errs []error
 	for _, v := range r.volumeList() {

@@ -13,8 +13,8 @@ import (
 // statusInquiryPatience is how long a status waits for the kernel to say whether a device is open.
 const statusInquiryPatience = 500 * time.Millisecond
 
-// openMinors returns, for each minor of the given resources, whether its block device or socket is in use.
-// It waits a moment for the kernel where that is in doubt.
+// openMinors returns, for each minor of the given resources, whether its block device or socket is in use. It waits a
+// moment for the kernel if the last answer has expired.
 func (n *Node) openMinors(all []*resource) map[uint32]bool {
 	if users := n.tracker(); users != nil {
 		var ids []int

@@ -12,7 +12,8 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file remembers the verifies that did not reach their end, for "health", and says how the last one has ended.
+// This file remembers the online verifies that were interrupted, for "health", and reports how the last verify has
+// ended.
 
 // unfinishedVerifies are the verifies of a resource that run, or were cut short.
 type unfinishedVerifies struct {
@@ -25,7 +26,7 @@ type unfinishedVerifies struct {
 	fileMu sync.Mutex
 }
 
-// loadVerifies takes the verifies that an earlier life of the resource has left as cut short.
+// loadVerifies reads the verifies that were running when the resource was last up, and counts them as interrupted.
 func (r *resource) loadVerifies() {
 	if !r.n.keepsVotes() {
 		return

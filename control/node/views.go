@@ -17,7 +17,7 @@ import (
 	"github.com/urbd/urbd/replication/engine"
 )
 
-// This file opens frozen views, and hands the noted changes of each disk to the next daemon.
+// This file opens frozen views, and hands the changed-block tracking of each disk over to the next daemon.
 
 func (n *Node) serveViews() {
 	l, err := views.Listen(n.cfg.RunDir, views.Daemon{Open: n.openView, Mend: n.mendForView,
@@ -85,7 +85,7 @@ func (n *Node) openView(request protocol.Request) (*views.Opened, error) {
 		go o.Close() // It may wait for a disk that hangs.
 		return nil, err
 	}
-	o.Rotten = func(p protocol.Place) { // The write may leave rotten blocks of the same grain.
+	o.Rotten = func(p protocol.Place) { // The write may leave corrupt blocks in the same grain.
 		r.haveMended(volumeRange{p.Volume, uint64(p.Offset), uint32(p.Length)})
 	}
 	o.Ended = func(why error) {
@@ -127,8 +127,8 @@ func (r *resource) beginView(request protocol.Request) (*views.Opened, error) {
 	return o, nil
 }
 
-// describeView fills in the answer, and returns when the owner may read. A disk cannot have been replaced since the
-// instant without the view's failing.
+// describeView fills in the answer, and returns when the owner may read. If a disk has been replaced since the view was
+// opened, the view fails.
 func (r *resource) describeView(o *views.Opened) error {
 	for i, d := range o.View.Status.Devices {
 		file, stamp, err := r.diskForReading(d.Vol)
@@ -170,11 +170,11 @@ func (r *resource) diskForReading(number int) (file *os.File, stamp uint64, err 
 	return file, stamp, err
 }
 
-// changesFile is where a daemon leaves the noted changes of a volume. Every release empties that folder before it
-// attaches a disk, so the file cannot outlive a write by a daemon that does not know it.
+// changesFile is the handover file in which a daemon leaves the changed blocks of a volume. Every release empties that
+// folder before it attaches a disk, so the file cannot outlive a write by a daemon that does not know it.
 func (n *Node) changesFile(minor uint32) string { return kept.Changes.Path(n.cfg.RunDir, minor) }
 
-// bequeathChanges is called when the engine has ended as planned.
+// handOverChanges writes the handover file of each volume. It is called when the engine has ended as planned.
 func (r *resource) bequeathChanges() {
 	e := r.currentEngine()
 	if e == nil {
@@ -190,7 +190,7 @@ func (r *resource) bequeathChanges() {
 	}
 }
 
-// claimChanges takes the files that the last daemon has left for a resource.
+// claimHandoverFiles takes the files that the last daemon has left for a resource.
 func (r *resource) claimChanges() {
 	for _, v := range r.volumeList() {
 		var err error
@@ -200,8 +200,8 @@ func (r *resource) claimChanges() {
 	}
 }
 
-// inheritChanges has a new engine go on with the changes that the last daemon has noted. It is called after the attach,
-// and before any peer or application can write.
+// inheritChanges has a new engine go on with the changed blocks that the last daemon has tracked. It is called after
+// the attach, and before any peer or application can write.
 func (r *resource) inheritChanges(ctx context.Context, v *volume) {
 	b := v.bequest
 	if b == nil {

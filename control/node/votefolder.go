@@ -15,19 +15,19 @@ import (
 	"github.com/urbd/urbd/internal/ondisk/votes"
 )
 
-// This file looks at the folder of the votes for "health" and "doctor". The daemon has to do that, because those
-// commands may run in another mount namespace.
+// This file checks the folder of the votes for "health" and "doctor". The daemon has to do that, because those commands
+// may run in another mount namespace.
 
-// folderPatience is how long a look at the folder may take. Its file system may hang.
+// folderCheckTimeout is how long a check of the folder may take. Its file system may hang.
 const folderPatience = 3 * time.Second
 
-// folderLooks lets one look at the folder run at a time, so that a folder that hangs costs one thread.
+// folderChecks lets one check of the folder run at a time, so that a folder that hangs costs one thread.
 type folderLooks struct {
 	mu      sync.Mutex
 	running *folderLook
 }
 
-// folderLook is one look at the folder. The fields below done are valid when it is closed.
+// folderCheck is one check of the folder. The fields below done are valid when done is closed.
 type folderLook struct {
 	deadline time.Time
 	done     chan struct{}
@@ -38,7 +38,7 @@ type folderLook struct {
 	keysUnstored map[string]error // See writeBackKeys.
 }
 
-// lookAtVotes begins a look at the folder, or returns the one that is under way.
+// checkVoteFolder begins a check of the folder, or returns the one that is under way.
 func (n *Node) lookAtVotes() *folderLook {
 	looks := &n.folderLooks
 	looks.mu.Lock()
@@ -95,7 +95,7 @@ func (r *resource) hasLostVoteFiles() bool {
 	return isEmpty && dir == votes.Dir(r.n.cfg.VarLib, r.name()) // It may have been renamed meanwhile.
 }
 
-// addVoteFacts adds what a look at the folder finds to resources that are being examined.
+// addVoteFacts adds the result of a check of the folder to resources that are being examined.
 func (n *Node) addVoteFacts(look *folderLook, all []control.Resource) {
 	limit := time.NewTimer(time.Until(look.deadline))
 	defer limit.Stop()

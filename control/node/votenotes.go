@@ -17,8 +17,9 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file tells the peers what this node's vote would be worth in a fail-over. The core knows only its own connections, and
-// learns that a vote cannot be stored only when that vote is needed. "health" and "may-stop" have to know beforehand.
+// This file tells the peers what this node's vote would be worth in a failover. The core knows only its own
+// connections, and learns that a vote cannot be stored only when that vote is needed. "health" and "may-stop" have to
+// know beforehand.
 
 // A voteNote is sent on each new connection, and after each change. A witness tells the first two fields in its link.News.
 type voteNote struct {
@@ -34,7 +35,8 @@ type voteNotes struct {
 	heard            [maxNodes]*voteNote
 }
 
-// followReach takes a state that is being published. With mayHaveMissed, a connection may have been made anew unseen.
+// trackConnectedPeers announces the vote if the connected peers have changed in s, a state that is being published.
+// mayHaveMissed says that states were dropped, so that a peer may have reconnected unnoticed.
 func (r *resource) followReach(s *replication.Status, mayHaveMissed bool) {
 	var reaches, readers uint32
 	for i := range s.Conns {
@@ -53,7 +55,7 @@ func (r *resource) followReach(s *replication.Status, mayHaveMissed bool) {
 	}
 }
 
-// tellOfVote has the present note sent to all peers. It never waits.
+// announceVote has the current voteNote sent to all peers. It never waits.
 func (r *resource) tellOfVote() {
 	v := &r.voteNotes
 	v.mu.Lock()
@@ -65,7 +67,7 @@ func (r *resource) tellOfVote() {
 	}
 }
 
-// sendVoteNotes lives only while a note is due.
+// sendVoteNotes sends notes until none is due. It retries a failed send after a second.
 func (r *resource) sendVoteNotes() {
 	for v := &r.voteNotes; ; {
 		v.mu.Lock()

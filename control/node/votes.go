@@ -13,7 +13,7 @@ import (
 
 // This file loads and stores the votes of a resource's volumes for the core.
 
-// keepsVotes reports whether the node has a place for votes.
+// keepsVotes reports whether the node has a folder for votes.
 func (n *Node) keepsVotes() bool { return n.cfg.VarLib != "" }
 
 func (r *resource) voteFile(volume uint32) string {
@@ -40,8 +40,8 @@ func (r *resource) loadVote(volume uint32) []byte {
 	return vote
 }
 
-// dropIfRefused removes a vote or sightings that now count as lost. The node may have nothing to store in their place
-// for a long time, and health would go on telling of a damaged file.
+// dropIfRefused removes a damaged file of a vote, whose contents now count as lost. The node may have nothing to store
+// in its place for a long time, and health would go on reporting the damage.
 func dropIfRefused(err error) {
 	if refusal, ok := errors.AsType[*stored.Error](err); ok {
 		_ = os.Remove(refusal.Path) // The next store replaces a file that stays.
@@ -80,7 +80,8 @@ func (r *resource) storeVote(e *engine.Engine, x replication.StoreVote) {
 	_, _ = e.Command(r.life, &replication.Command{Kind: replication.CmdVoteStored, Vol: x.Vol, Unstored: err != nil})
 }
 
-// sightingsFiles has the files that lie beside a vote, and what the log says if one of them cannot be stored.
+// sideFiles has the files that lie beside a vote, which are the peers' high-water marks and the newest generation. It
+// also has what the log says if one of them cannot be stored.
 var sightingsFiles = [...]struct {
 	beside   func(vote string) string
 	unstored string
@@ -91,7 +92,7 @@ var sightingsFiles = [...]struct {
 		"the newest generation could not be stored, so writes wait if their quorum needs this node. Make the directory writable; urbd tries again every second"},
 }
 
-// loadSightings returns what the node has stored beside the vote of a volume, or nil.
+// loadSideFile returns the contents of a file beside the vote of a volume, or nil.
 func (r *resource) loadSightings(volume uint32, of replication.VotePart) []byte {
 	if !r.n.keepsVotes() {
 		return nil
@@ -115,7 +116,7 @@ func markOfDamage(err error) logbook.Mark {
 	return logbook.Note
 }
 
-// storeSightings is storeVote for sightings.
+// storeSideFile is storeVote for a file beside the vote.
 func (r *resource) storeSightings(e *engine.Engine, x replication.StoreVote) {
 	r.sightingsMu.Lock()
 	if r.currentEngine() != e || r.life.Err() != nil {

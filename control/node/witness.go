@@ -20,7 +20,7 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file connects to a peer that is a witness, and keeps it told of the resource's configuration.
+// This file connects to a peer that is a witness, and keeps that peer informed of the resource's configuration.
 
 // linkTo returns the address and the key that the options of a connection to a witness give. r.mu is held.
 func (r *resource) linkTo(o *control.NetConf) (address string, key link.Key, err error) {
@@ -42,7 +42,8 @@ func (r *resource) checkWitness(o *control.NetConf) control.Result {
 	return control.OK()
 }
 
-// switchWitness checks new options of a connection. A link that is up must not lose the guards of a witness.
+// switchWitness checks new options of a connection. A peer becomes a witness, or ceases to be one, only while it is
+// StandAlone, because the core restricts what it accepts from a witness.
 func (r *resource) switchWitness(c *connection, o *control.NetConf) control.Result {
 	if (c.net.Witness == "") != (o.Witness == "") && !r.standsAlone(uint8(c.peer)) {
 		return control.Fail(genl.ErrInvalidRequest, "%s cannot begin or cease to be a witness while it is connected or looked for: disconnect first", c.net.Name)
@@ -89,7 +90,7 @@ func (r *resource) describeFor(witness *connection) (*link.Resource, error) {
 	return said, nil
 }
 
-// tellWitnesses passes a change of the configuration on.
+// updateWitnesses sends the current configuration to each connected witness.
 func (r *resource) tellWitnesses() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -142,7 +143,7 @@ func (r *resource) dialWitness(ctx context.Context, peer uint8, d *dialing) (*en
 	if p.Address == link.Calls {
 		r.noteWhyNotConnected(peer, state.CauseWitnessSilent, "the witness has not called")
 	} else {
-		listening.Trouble = nil // Why the witness cannot be dialed is the better news.
+		listening.Trouble = nil // The error of dialing the witness is the more useful one.
 	}
 	calls := make(chan net.Conn)
 	p.Calls = calls

@@ -101,7 +101,7 @@ func (o *Option) Code(i int) int64 {
 	return o.Codes[i]
 }
 
-// About is Help, with the word that it is not so yet where urbd does not act on o.
+// About returns Help, with a remark if urbd does not act on o yet.
 func (o *Option) About() string {
 	if o.Implemented {
 		return o.Help

@@ -82,7 +82,7 @@ func (o *Option) marks() (s string) {
 	return s
 }
 
-// TestPage holds docs/options.md to the table.
+// TestPage verifies docs/options.md against the table.
 func TestPage(t *testing.T) {
 	want := page()
 	if *update {

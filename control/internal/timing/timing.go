@@ -1,15 +1,15 @@
-// Package timing is what control asks a backend that knows how long requests take.
+// Package timing has the interface through which control asks a backend for the latencies of its requests.
 package timing
 
 import "github.com/urbd/urbd/control/genl"
 
-// Source is such a backend.
+// Source is a backend that measures latencies.
 type Source interface {
-	// Latencies are those of all volumes.
+	// Latencies returns the latency histograms of all volumes.
 	Latencies() []Volume
 }
 
-// Volume is a volume's.
+// Volume has the latency histograms of one volume.
 type Volume struct {
 	Resource      string
 	Volume, Minor uint32
@@ -17,7 +17,7 @@ type Volume struct {
 	Peers         []Peer
 }
 
-// Peer is a peer's for a volume.
+// Peer has the histogram of the times that a peer took to acknowledge the writes to a volume.
 type Peer struct {
 	NodeID uint32
 	Name   string

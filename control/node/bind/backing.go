@@ -29,9 +29,9 @@ type Backing struct {
 	Attach     *replication.Attach
 	Applied    mdfile.Applied // What the replay of a crashed Primary's activity log has done.
 	Sums       *checksum.Plan // It is nil while the disk has no checksums.
-	// HasLostLabel says that the superblock had a drawn seal, and the label of the checksums did not have it.
+	// HasLostLabel says that the superblock had a checksum epoch, and that the label of the checksums had another one.
 	HasLostLabel bool
-	// ZeroedTo is the end of the ranges that a Zeroing has been begun for since the attach, or 0.
+	// ZeroedTo is the end of the highest range whose Zeroing has begun since the attach, or 0.
 	ZeroedTo unit.Sector
 
 	place  Place
@@ -40,7 +40,7 @@ type Backing struct {
 	zeroer zeroer
 }
 
-// Place says where the devices of a volume are.
+// Location says where the devices of a volume are.
 type Place struct {
 	Data      string       // The path of the backing device.
 	Meta      string       // The path of the meta-data device, or "" for internal meta data.

@@ -11,7 +11,8 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file zeroes room that a backing device has not offered yet. That may take hours, so it has a goroutine.
+// This file zeroes capacity that a backing device has not offered to its volume yet. That may take hours, so it runs in
+// a goroutine.
 
 // A Blanker zeroes a range piece by piece, as a disk.Blanker does.
 type Blanker interface {
@@ -23,7 +24,7 @@ type Zeroing struct {
 	From, End unit.Sector
 	Began     time.Time
 	Ended     chan struct{} // It is closed after the last write.
-	Err       error         // It may be read after Ended. Without one the zeroes are stable.
+	Err       error         // It may be read after Ended. If it is nil, the zeroes are stable.
 
 	left      atomic.Uint64
 	isStopped atomic.Bool
@@ -70,7 +71,7 @@ func (b *Backing) Zero(from, end unit.Sector, blank func(f *disk.File, from, end
 	if b.zeroer.isClosed {
 		return nil, ErrStopped
 	}
-	data, err := b.Data.Share() // So no other process gets the device before the last write has ended.
+	data, err := b.Data.Share() // With this descriptor open, no other process gets the device before the last write has ended.
 	if err != nil {
 		return nil, err
 	}
@@ -98,7 +99,7 @@ func (z *Zeroing) run(blanker Blanker) error {
 	return ErrStopped
 }
 
-// DropZeroing forgets the last Zeroing, and returns when that writes no more.
+// DropZeroing stops and forgets the last Zeroing. It returns when the last write has ended.
 func (b *Backing) DropZeroing() {
 	z := b.Zeroing()
 	if z == nil {

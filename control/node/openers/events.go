@@ -12,11 +12,11 @@ import (
 	"github.com/urbd/urbd/internal/proc/procfs"
 )
 
-// This file hears of opens and closes of the disks' nodes in /dev. Unlike inotify, fanotify names the
+// This file follows the opens and closes of the disks' nodes in /dev with fanotify, which unlike inotify names the
 // process. It reports nothing of a node that a container has made, or of a user inside the kernel.
 
-// newEvents returns -1 if fanotify can't be had. Events name the node by its handle: otherwise the
-// kernel would open the disk for us.
+// newEvents returns a fanotify descriptor, or -1 if fanotify is not available. Events name the node by its handle,
+// because the kernel would otherwise open the disk for us.
 func newEvents() int {
 	fd, err := unix.FanotifyInit(unix.FAN_CLASS_NOTIF|unix.FAN_REPORT_FID|unix.FAN_NONBLOCK|unix.FAN_CLOEXEC, unix.O_RDONLY)
 	if err != nil {
@@ -25,8 +25,8 @@ func newEvents() int {
 	return fd
 }
 
-// watch begins to hear of a disk's node, unless it does already. It returns false if there is no
-// node. The caller holds mu.
+// watch subscribes to the events of a disk's node, unless that is done already. It returns false if there is no node.
+// The caller holds mu.
 func (t *Tracker) watch(d *disk) bool {
 	var st unix.Stat_t
 	if unix.Stat(d.path, &st) != nil {
@@ -78,8 +78,8 @@ func (t *Tracker) takeEvents() {
 // mostOpeners is how many openers of a disk are remembered before those that have gone are dropped.
 const mostOpeners = 64
 
-// heard notes that a process has opened or closed a disk. pid is 0 for a process outside our pid
-// namespace. The daemon's children are its helpers, and no users.
+// onEvent records that a process has opened or closed a disk. pid is 0 for a process outside our pid namespace. The
+// daemon's children are its helpers, and do not count as users.
 func (t *Tracker) heard(d *disk, pid int, mask uint64) {
 	process, exists := procfs.ProcessOf(pid)
 	if process.Parent == os.Getpid() {
@@ -102,8 +102,8 @@ func (t *Tracker) heard(d *disk, pid int, mask uint64) {
 // a CPU busy.
 const followRest = 5 * time.Millisecond
 
-// Follow has Stirred ring as soon as a disk's node is opened or closed, or the mounts of our
-// namespace change. It returns when ctx ends, which must be before Close.
+// Follow signals Changed as soon as a disk's node is opened or closed, or the mounts of our namespace change. It
+// returns when ctx ends, which must be before Close.
 func (t *Tracker) Follow(ctx context.Context) error {
 	mounts, err := unix.Open("/proc/self/mountinfo", unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -127,7 +127,7 @@ func (t *Tracker) Follow(ctx context.Context) error {
 		t.takeEvents()
 		if fds[0].Revents != 0 {
 			for _, d := range t.disks {
-				d.unsure = d.unsure || d.open // The user may have been a mount that came and went between two looks.
+				d.unsure = d.unsure || d.open // The user may have been a mount that came and went between two refreshes.
 			}
 			t.stir()
 		}

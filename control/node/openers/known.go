@@ -37,7 +37,7 @@ const mostDescriptors = 1024
 // before it gives the descriptor to the process.
 const installPatience = time.Second
 
-// look brings fds up to date, and returns false if the opener can be forgotten.
+// refresh brings fds up to date, and returns false if the opener can be forgotten.
 func (o *opener) look(dev uint64) bool {
 	if len(o.fds) == 0 || slices.ContainsFunc(o.fds, func(fd string) bool { return !isDescriptorOf(fd, dev) }) {
 		dir, err := os.Open(fmt.Sprintf("/proc/%d/fd", o.pid))
@@ -80,14 +80,14 @@ func (d *disk) lookAtUsers() {
 	d.holders = append(d.holders, ublk.Stacked(d.dev)...)
 }
 
-// use says how the disk was used at the last look.
+// use says how the disk was used at the last refresh.
 func (d *disk) use() ublk.Use {
 	writes := func(h ublk.Holder) bool { return h.Writes }
 	return ublk.Use{Open: d.hasKnownUser() || d.open, Descriptor: d.descriptor, Writable: d.writable,
 		KernelWrites: slices.ContainsFunc(d.holders, writes) || slices.ContainsFunc(d.mounts, writes) || slices.ContainsFunc(d.searched, writes)}
 }
 
-// hasKnownUser tells whether the disk had a user that needs no inquiry at the last look.
+// hasKnownUser reports whether the last refresh found a user that needs no inquiry.
 func (d *disk) hasKnownUser() bool { return len(d.holders) > 0 || len(d.mounts) > 0 }
 
 // knownUsers names those users. A process may have run another program since it opened the disk.

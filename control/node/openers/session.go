@@ -29,7 +29,7 @@ type helper struct {
 // helperLinger is how long the helper waits for the next inquiry. Inquiries come in bursts.
 const helperLinger = 10 * time.Second
 
-// process is one life of the helper.
+// process is one run of the helper process.
 type process struct {
 	in       io.WriteCloser
 	writing  sync.Mutex

@@ -28,8 +28,8 @@ type Tracker struct {
 	disks       map[int]*disk
 	byHandle    map[string]*disk
 	changes     uint64
-	unexplained int    // The driver's references that known users did not explain at the last look.
-	doubts      uint64 // How often something has happened that may concern any disk.
+	unexplained int    // The driver's references that known users did not explain at the last refresh.
+	doubts      uint64 // How often something has happened that makes the answers about all disks expire.
 	ours        int    // How many of our own helpers may have a disk open.
 }
 
@@ -37,12 +37,12 @@ type Tracker struct {
 type disk struct {
 	path       string
 	inode, dev uint64
-	handle     string // Of the node; "" if its opens are not heard.
+	handle     string // The file handle of the node, or "" if its opens are not watched.
 	next       *Trap  // Of a queue that does not serve the disk yet.
 	trap       *Trap  // Of the queue that serves the disk; nil if no inquiry can be made.
 
 	openers              map[int]*opener // By pid.
-	holders              []ublk.Holder   // Openers and stacked devices, at the last look.
+	holders              []ublk.Holder   // Openers and stacked devices, at the last refresh.
 	mounts               []ublk.Holder
 	searched             []ublk.Holder // The mounts of other namespaces and the users of partitions, at the last inquiry on a Secondary.
 	descriptor, writable bool
@@ -53,7 +53,7 @@ type disk struct {
 	failure error     // Why it failed.
 	since   time.Time // The answer held at some moment after this time.
 	unsure  bool      // The disk was opened or closed since the last inquiry began.
-	doubts  uint64    // The Tracker's doubts when the last inquiry began.
+	doubts  uint64    // The Tracker's invalidations when the last inquiry began.
 	helpers int       // How many helpers other than an inquiry's may have the disk open.
 }
 
@@ -125,7 +125,7 @@ func (t *Tracker) Forget(id int) {
 	}
 }
 
-// Stirred has an element when Uses may have something new to say.
+// Changed returns a channel that has an element when the result of Uses may have changed.
 func (t *Tracker) Stirred() <-chan struct{} { return t.stirred }
 
 func (t *Tracker) stir() {
@@ -136,7 +136,7 @@ func (t *Tracker) stir() {
 func (t *Tracker) ring() {
 	select {
 	case t.stirred <- struct{}{}:
-	default: // it rings already
+	default: // The channel has its element already.
 	}
 }
 
@@ -149,9 +149,9 @@ func (t *Tracker) Changes() uint64 {
 	return t.changes
 }
 
-// Uses says how disks are used, as far as that is known. It does not wait: where it has reason to
-// doubt, it starts an inquiry, and Stirred rings if that brings news. Its answer is for the status
-// and for reacting to openers. Who needs to be sure that a disk is closed calls Unused.
+// Uses says how disks are used, as far as that is known. It does not wait: if its last answer has expired, it starts an
+// inquiry, and signals Changed if the result differs. Its answer is for the status and for reacting to openers. A
+// caller that has to be sure that a disk is closed calls Unused.
 func (t *Tracker) Uses(ids []int) map[int]ublk.Use {
 	if len(ids) == 0 {
 		return nil
@@ -168,7 +168,7 @@ func (t *Tracker) Uses(ids []int) map[int]ublk.Use {
 	return uses
 }
 
-// Settle waits, no longer than patience, until Uses has the kernel's answer to its doubts.
+// Settle waits, no longer than timeout, until the kernel has answered the inquiries that Uses starts.
 func (t *Tracker) Settle(ids []int, patience time.Duration) {
 	late := time.NewTimer(patience)
 	defer late.Stop()
@@ -195,8 +195,8 @@ func (t *Tracker) Settle(ids []int, patience time.Duration) {
 	}
 }
 
-// look brings the known users of some disks up to date, and returns those of the disks that are
-// there. The caller holds mu.
+// refresh brings the known users of some disks up to date, and returns those of the disks that exist. The caller holds
+// mu.
 func (t *Tracker) look(ids []int) map[int]*disk {
 	t.takeEvents()
 	there := map[int]*disk{}
@@ -224,9 +224,8 @@ func (t *Tracker) look(ids []int) map[int]*disk {
 	return there
 }
 
-// countReferences notices users of whom nobody tells us. Each open of any ublk disk takes a
-// reference to the driver's module, so the count is a hint only that some disk needs an inquiry.
-// The caller holds mu.
+// countReferences notices users that cause no event. Each open of any ublk disk takes a reference to the driver's
+// module, so a changed count says only that some disk needs an inquiry. The caller holds mu.
 func (t *Tracker) countReferences() {
 	if t.ours > 0 {
 		return
@@ -255,17 +254,17 @@ func (t *Tracker) doubtAll() {
 }
 
 const (
-	// believed is how long an answer is believed at most where a change may have gone unnoticed.
+	// answerLifetime is how long an answer stays valid at most, where a change may have gone unnoticed.
 	believed = 10 * time.Second
 	// openBelieved is the same for the answer "open" if the driver has no reference count: nothing
 	// at all tells of such a user's close.
 	openBelieved = 2 * time.Second
-	// restPerDisk spaces the inquiries for doubts about all disks, so that they cost a node with
-	// many disks no larger share of a CPU than a node with few.
+	// inquiryGapPerDisk spaces the inquiries after all answers have expired at once, so that they cost a node with many
+	// disks no larger share of a CPU than a node with few.
 	restPerDisk = 10 * time.Millisecond
 )
 
-// isDoubtful tells whether the last answer about a disk is too old. The caller holds mu.
+// isExpired reports whether the last answer about a disk is too old. The caller holds mu.
 func (t *Tracker) isDoubtful(d *disk) bool {
 	age := time.Since(d.since)
 	switch {
@@ -281,8 +280,8 @@ func (t *Tracker) isDoubtful(d *disk) bool {
 	return (t.references == "" || d.handle == "") && age > believed
 }
 
-// openFor is how long the answer "open" is believed. A close is reported before it has written the
-// page cache out, so a disk that was found open only just now is asked about again soon.
+// openFor returns how long the answer "open" stays valid. A close is reported before it has written the page cache out,
+// so a disk that was found open only just now is asked about again soon.
 func (t *Tracker) openFor(d *disk) time.Duration {
 	pause := max(d.since.Sub(d.opened), 0) + pollPause
 	if t.references == "" {

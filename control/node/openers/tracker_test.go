@@ -80,14 +80,14 @@ func TestDoubtCountsAsOpen(t *testing.T) {
 	}
 }
 
-// ended returns a context with which Unused looks once.
+// ended returns a context with which Unused checks only once.
 func ended() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	return ctx
 }
 
-// The next look after a mount or an unmount knows of it, although the list of mounts is not read at each look.
+// The next refresh after a mount or an unmount knows of it, although the list of mounts is not read at each refresh.
 func TestKnownMount(t *testing.T) {
 	tracker, dev := loopTracker(t)
 	dir := t.TempDir()
@@ -99,7 +99,7 @@ func TestKnownMount(t *testing.T) {
 	}
 	expectMounts := func(writes bool, want ...string) {
 		t.Helper()
-		for range 2 { // The second look goes by what the first has read.
+		for range 2 { // The second refresh uses what the first has read.
 			use := tracker.Uses([]int{0})[0]
 			if got := tracker.disks[0].mounts; !slices.EqualFunc(got, want, func(h ublk.Holder, dir string) bool { return h.Mount == dir }) {
 				t.Errorf("the disk has the mounts %v, want %q", got, want)

@@ -54,9 +54,8 @@ func (t *Tracker) Unused(ctx context.Context, id int) error {
 	}
 }
 
-// check is one look of Unused. It returns nil if the disk was found closed after begin. patience says
-// how long the obstacle is worth waiting for. If wait is not nil, it is closed when
-// the kernel has answered.
+// check is one attempt of Unused. It returns nil if the disk was found closed after begin. timeout says how long the
+// obstacle is worth waiting for. If wait is not nil, it is closed when the kernel has answered.
 func (t *Tracker) check(id int, begin time.Time) (wait <-chan struct{}, patience time.Duration, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -116,9 +115,8 @@ func inDoubt(path string, why error) error {
 	return fmt.Errorf("%s counts as open, because the kernel could not be asked: %w", path, why)
 }
 
-// Helping says that another helper of the daemon is about to open a disk. No inquiry begins until
-// done is called: it would take the helper for a user. ended is closed when the inquiry that runs
-// now has closed the disk.
+// BeginHelper says that another helper of the daemon is about to open a disk. No inquiry begins until done is called,
+// because it would take the helper for a user. ended is closed when the inquiry that runs now has closed the disk.
 func (t *Tracker) Helping(id int) (ended <-chan struct{}, done func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

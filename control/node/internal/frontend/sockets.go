@@ -23,7 +23,7 @@ import (
 
 // Sockets is the Driver whose devices are NBD servers on Unix sockets, RUNDIR/nbd/MINOR.sock. A machine
 // without ublk has only this driver. Like block devices, the sockets and their clients outlive a daemon
-// that ends as planned; see socketkeeper.go.
+// that ends as planned; see socketholder.go.
 type Sockets struct {
 	dir           string
 	confFile      string
@@ -341,7 +341,7 @@ func (s *Sockets) FindUsers(_ context.Context, id int) ([]ublk.Holder, error) {
 // Close leaves the devices to the next daemon.
 func (s *Sockets) Close() error { return s.leave(s.keeperSocket(), func(int) bool { return true }) }
 
-// leave hands some devices to a keeper. It removes those of them that cannot be handed over.
+// leave hands some devices to a holder process. It removes those of them that cannot be handed over.
 func (s *Sockets) leave(keeper string, goes func(id int) bool) error {
 	going := func() []int {
 		return slices.DeleteFunc(slices.Collect(maps.Keys(s.devs)), func(id int) bool { return !goes(id) })

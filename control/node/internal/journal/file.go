@@ -34,7 +34,8 @@ func Write(file string, k Record) error {
 	return nil
 }
 
-// Spare returns where a record has its second copy, which takes its place if it is damaged. That is among the notebooks.
+// Spare returns the path of a record's second copy, which replaces the record if that is damaged. The copy lies among
+// the request journals.
 func Spare(file string) string {
 	return filepath.Join(filepath.Dir(file), "..", "notes", "."+filepath.Base(file))
 }

@@ -1,9 +1,9 @@
-// Package journal stores what the next daemon has to know of each resource: one JSON file per
-// resource in the run directory.
+// Package journal stores what the next daemon has to know of each resource: one JSON file per resource in the run
+// directory.
 //
-// Older and newer daemons read these files during an upgrade or a downgrade, and so does urbdsetup.
-// Fields may therefore be added, but never renamed or given another meaning. A record with a right checksum is used
-// even if it has keys of a later release, so a new field must be safe to pass over.
+// Older and newer daemons read these files during an upgrade or a downgrade, and so does urbdsetup. Keys may therefore
+// be added, but never renamed or given another meaning. A record with a right checksum is used even if it has keys of a
+// later release, so a new key must be safe to ignore.
 package journal
 
 import (
@@ -13,9 +13,8 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// Record is what the next daemon has to know of a resource: everything that an administrator has
-// configured, the role, and the identity of its block devices. It is stored as JSON, so the names of
-// its fields must not change.
+// Record is what the next daemon has to know of a resource: everything that an administrator has configured, the role,
+// and the identity of its block devices.
 type Record struct {
 	BootID     string
 	Name       string
@@ -46,17 +45,17 @@ type Volume struct {
 	Shape         Shape             `json:",omitzero"`  // The size and limits of the block device.
 	Dropped       bool              `json:",omitempty"` // The device is to be removed, although it has users.
 
-	// LeftBehind is a disk that has hung, and is to be attached again. Disk is nil meanwhile, so an older daemon
-	// goes on without that disk.
+	// HungDisk is a disk that was detached because it hung, and is to be attached again. Disk is nil meanwhile, so an
+	// older daemon goes on without that disk.
 	LeftBehind *control.DiskConf `json:",omitempty"`
-	Hangs      int               `json:",omitempty"` // How often the disk has been left behind lately.
+	Hangs      int               `json:",omitempty"` // How often the disk has hung lately.
 	HungAt     time.Duration     `json:",omitempty"` // When, since boot, the disk was last known to hang.
 
 	BlindUntil time.Duration `json:",omitempty"` // Until when, since boot, a refused read keeps programs from promoting the node.
 }
 
-// Shape is the size and the limits that the kernel was told for a block device. It is zero in the record
-// of an older daemon.
+// Geometry is the size and the limits that the kernel was told for a block device. It is zero in the record of an older
+// daemon.
 type Shape struct {
 	Size                               unit.Sector
 	LogicalBlock, PhysicalBlock, MaxIO uint32

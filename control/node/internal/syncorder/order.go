@@ -45,7 +45,7 @@ func Start(cfg Config) *Order {
 	return o
 }
 
-// See hands the Order a new state of all resources, and does not wait. Only one goroutine may call it.
+// Update hands the Order a new state of all resources, and does not wait. Only one goroutine may call it.
 func (o *Order) See(tree []control.Resource) {
 	select {
 	case <-o.trees:
@@ -72,8 +72,8 @@ func (o *Order) run() {
 	}
 }
 
-// apply tells each engine whose state differs from what the options demand. The change in that engine
-// leads to another call of See, which takes care of the volumes that wait for it.
+// apply tells each engine whose state differs from what the options demand. The change in that engine leads to another
+// call of Update, which takes care of the volumes that wait for it.
 func (o *Order) apply(tree []control.Resource) {
 	all := volumesOf(tree)
 	for _, x := range all {

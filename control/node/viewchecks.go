@@ -18,10 +18,11 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file brings what the daemon knows about its disks to those who read them through a view, and back.
+// This file checks that the local data are fit for a frozen view, and repairs the bad sectors that the view's reader
+// meets.
 
-// hearFromPeers has every good disk in reach answer, or its connection end. A Secondary learns only at its next ping that it
-// is cut off, and its Primary may have gone on by then.
+// checkPeersAnswer sends a request to every reachable good disk, so that each either answers or loses its connection. A
+// Secondary would otherwise notice only at its next ping that it is cut off, and its Primary may have gone on by then.
 func (r *resource) hearFromPeers(ctx context.Context) error {
 	s := r.status()
 	if s.Role == state.Primary || len(s.Devices) == 0 {
@@ -33,7 +34,7 @@ func (r *resource) hearFromPeers(ctx context.Context) error {
 	return nil
 }
 
-// checkPresent refuses a view whose data were perhaps old at its instant.
+// checkCurrent refuses a view whose data may have been out of date when it was opened.
 func checkPresent(o *views.Opened) error {
 	switch {
 	case !o.Answer.HasQuorum:
@@ -45,8 +46,9 @@ func checkPresent(o *views.Opened) error {
 	return nil
 }
 
-// doubtedBlocks looks again at the blocks in which the last scrubs have left differences, because applications may have written
-// them since. It refuses a disk that is outvoted, and returns the blocks in which no disk is known to be right.
+// divergentBlocks compares again the blocks in which the last scrubs have left differences, because applications may
+// have written them since. It refuses a disk that is outvoted, and returns the blocks in which no disk is known to be
+// right.
 func (r *resource) doubtedBlocks(ctx context.Context) (doubted []protocol.Place, _ error) {
 	self, known := r.status().NodeID, r.scrubs.Scrubs()
 	outvoted := fmt.Errorf("a scrub has found wrong blocks on this node's disk. Use another node, or run 'urbdadm scrub %s --repair'", r.name())
@@ -78,15 +80,15 @@ func (r *resource) doubtedBlocks(ctx context.Context) (doubted []protocol.Place,
 	return doubted, nil
 }
 
-// compareAgain reports whether at least two disks were compared at a place, and whether they differ.
+// compareAgain reports whether at least two disks were compared in a range, and whether they differ.
 func (r *resource) compareAgain(ctx context.Context, p protocol.Place) (isCompared, differs bool) {
-	const mostCompared = 4 * mend.ExtentBytes // A view does not wait for more, and goes by the beginning.
+	const mostCompared = 4 * mend.ExtentBytes // A view does not wait for more, so only the beginning of a longer range is compared.
 	report, err := r.copiesOf(p.Volume).Compare(ctx, mend.Range{Offset: uint64(p.Offset), Bytes: uint32(min(p.Length, mostCompared))})
 	return err == nil && report.Copies > 1 && p.Length <= mostCompared, slices.ContainsFunc(report.Blocks, mend.Block.Differs)
 }
 
-// mendForView takes a place that the owner of a view could not read, and returns when it is mended. The look makes the core
-// meet the bad sector, and the mend then goes its usual way.
+// repairForView returns when a range that the owner of a view could not read is repaired. The comparison makes the core
+// notice the bad sector, and the usual repair follows.
 func (r *resource) mendForView(p protocol.Place) error {
 	ctx, cancel := context.WithTimeout(r.life, protocol.MendPatience)
 	defer cancel()
@@ -107,7 +109,7 @@ func (r *resource) mendForView(p protocol.Place) error {
 		switch {
 		case err != nil:
 			return err
-		case !isInUse: // A drive that is busy with a bad sector can be left behind for a while.
+		case !isInUse: // A drive that is busy with a bad sector may be detached as hung for a while.
 			isCompared = false
 		case !isCompared:
 			if isCompared, err = r.compareForView(ctx, p.Volume, span); err != nil {
@@ -124,7 +126,8 @@ func (r *resource) mendForView(p protocol.Place) error {
 	}
 }
 
-// diskIsInUse reports whether our disk takes part in looks. It returns an error if the disk is not going to come back.
+// diskIsInUse reports whether the local disk takes part in comparisons. It returns an error if the disk is detached and
+// will not be reattached.
 func (r *resource) diskIsInUse(ctx context.Context, s *replication.Status, volume int) (bool, error) {
 	i := slices.IndexFunc(s.Devices, func(d replication.DeviceStatus) bool { return d.Vol == volume })
 	if i < 0 {
@@ -141,7 +144,8 @@ func (r *resource) diskIsInUse(ctx context.Context, s *replication.Status, volum
 	return false, err
 }
 
-// compareForView has the core meet the bad sectors of a range. It returns an error if one of them cannot be mended.
+// compareForView makes the core notice the bad sectors of a range. It returns an error if one of them cannot be
+// repaired.
 func (r *resource) compareForView(ctx context.Context, volume int, span look.Span) (isCompared bool, _ error) {
 	report, err := r.copiesOf(volume).Compare(ctx, mend.Range{Offset: span.From.Bytes(), Bytes: uint32((span.End - span.From).Bytes())})
 	switch {

@@ -12,8 +12,8 @@ import (
 	"github.com/urbd/urbd/ublk"
 )
 
-// shape is the size and the limits that the kernel was told for a device. It is zero if the device was
-// made by an older daemon that did not note them.
+// geometry is the size and the limits that the kernel was told for a device. It is zero if the device was made by an
+// older daemon that did not journal them.
 type shape struct {
 	Size                               unit.Sector
 	LogicalBlock, PhysicalBlock, MaxIO uint32
@@ -52,9 +52,9 @@ func (r *resource) shapeFor(v *volume, st *replication.DeviceStatus) shape {
 	return shape{st.Size, l.LogicalBlock, l.PhysicalBlock, l.BufBytes(r.n.cfg.MaxIO), l.MaxDiscard}
 }
 
-// suits reports whether an existing device of shape s can be kept, given that a new device would get the shape want. A
-// device is not replaced merely because its limits on the size of requests are lower than necessary, or because it
-// was made before leastPhysicalBlock applied.
+// suits reports whether an existing device of geometry s can be kept, given that a new device would get the geometry
+// want. A device is not replaced merely because its limits on the size of requests are lower than necessary, or because
+// it was made before minPhysicalBlock applied.
 func (s shape) suits(want shape) bool {
 	return s.Size == want.Size && s.LogicalBlock == want.LogicalBlock && max(s.PhysicalBlock, leastPhysicalBlock) >= want.PhysicalBlock &&
 		s.MaxIO <= want.MaxIO && s.MaxDiscard <= want.MaxDiscard && (s.MaxDiscard == 0) == (want.MaxDiscard == 0)
@@ -73,7 +73,7 @@ func (r *resource) removeMisfitDevice(ctx context.Context, v *volume) error {
 		return r.deleteStaleDevices(ctx)
 	}
 	if _, err := r.sizedStatus(v); err != nil {
-		return nil // A size that comes from now on must not cost a socket the clients that wait for it.
+		return nil // The device stays, so that a socket keeps the clients that wait for its first size.
 	}
 	if err := r.updateSize(ctx, v); err != nil {
 		return err
@@ -134,7 +134,7 @@ func (r *resource) statusForNewDevice(v *volume) (*replication.DeviceStatus, err
 }
 
 // removeBlankDevice removes a blank device whose volume has a size now, so that the device can be made
-// anew. The caller has the turn.
+// anew. The caller holds the admin lock.
 func (r *resource) removeBlankDevice(ctx context.Context, v *volume) error {
 	if _, err := r.sizedStatus(v); err != nil || !v.dev.isBlank() {
 		return nil

@@ -13,20 +13,23 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// A storage driver opens a volume to see whether it may use it, runs blkid, and formats the volume if blkid
-// finds nothing. DRBD stops it at the open. ublk cannot refuse an open, and blkid reports a disk that
-// cannot be read as blank. If the peer lets go just then, as it does when a pod moves, the formatting would
-// promote the node and destroy the data.
+// This file keeps auto-promote from letting a program format a volume that only seemed to be blank.
 //
-// Nothing tells a program that formats from another one. So after a refused read no program promotes the node. A file
-// system that the kernel mounts does, because it goes by what it has read itself. It is known by a flag of its
-// requests that no program can set (openers.Trap), so the daemon need not see any process.
+// A storage driver opens a volume to see whether it may use it, runs blkid, and formats the volume if blkid finds
+// nothing. DRBD stops that driver at the open. ublk cannot refuse an open, and blkid reports a disk that cannot be read
+// as blank. If the peer is demoted just then, as it is when a pod moves, mkfs would promote this node and destroy the
+// data.
+//
+// The daemon cannot tell mkfs from other programs. So after a refused read, no program promotes the node for a while. A
+// file system that the kernel mounts still does, because it relies only on what it has read itself. Its requests have a
+// flag that no program can set (see openers.Trap), so the daemon need not see any process.
 
 // blindFor is how long a refused read keeps programs from promoting the node. A storage driver may queue a mkfs behind
 // others for minutes.
 const blindFor = 10 * time.Minute
 
-// noteRefusedRead is called before the reader hears of the refusal, so that the next daemon knows of it too.
+// noteRefusedRead starts or extends the format guard of a volume. It is called before the reader gets its error, so
+// that the journal has the guard for the next daemon too.
 func (r *resource) noteRefusedRead(v *volume) {
 	if r.n.socketPath(v.minor) != "" {
 		return // A socket refuses the open.
@@ -51,14 +54,15 @@ func (io *refusedIO) setBlindUntil(vol uint32, until time.Duration) {
 	io.blindUntil[vol] = until
 }
 
-// forgetRefusedReads is called at a promotion, which writes the journal.
+// forgetRefusedReads ends the format guard of all volumes. It is called at a promotion, which writes the journal.
 func (r *resource) forgetRefusedReads() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.refusedIO.blindUntil = nil
 }
 
-// forgetFileSystems is called when the volumes are closed, cannot be read, or are open for a program to write.
+// forgetFileSystems discards the evidence that a kernel file system uses the devices. It is called when the volumes are
+// closed, cannot be read, or are open for a program to write.
 func (r *resource) forgetFileSystems() {
 	if users := r.n.tracker(); users != nil {
 		users.ForgetFileSystems(r.deviceIDs())
@@ -75,20 +79,21 @@ func (r *resource) refuseBlindWriter(minor uint32) control.Result {
 	if len(blind) == 0 || r.n.socketPath(minor) != "" || r.isUsedByFileSystem(minor) {
 		return control.OK()
 	}
-	// If the core has a reason of its own, the writer hears that one, and may wait for it to go away.
+	// If the core refuses the promotion anyway, the writer gets the core's reason, and may wait for that to go away.
 	if rv := r.status().MayWrite; !rv.OK() {
 		return control.Code(genl.RetCode(rv))
 	}
 	if blind = slices.DeleteFunc(blind, r.beginsWithZeroes); len(blind) == 0 {
 		return control.OK()
 	}
-	r.noteRefusedRead(blind[0]) // A program that keeps trying does not outlast the refusal.
+	r.noteRefusedRead(blind[0]) // This extends the guard, so that a program which keeps trying does not outlast it.
 	return control.Fail(genl.ErrInvalidRequest, "a read of volume %d was refused, so the volume may have looked blank although it has data: "+
 		"mount it, or run 'urbdadm primary %s' and look at it again", blind[0].number, r.name())
 }
 
-// isUsedByFileSystem reports whether the kernel has read a file system on a minor since a program was last seen to write
-// there. The program's open may be heard of when the program has ended, and must not pass for the file system's then.
+// isUsedByFileSystem reports whether the kernel has read a file system on a minor since a program was last seen to
+// write there. The daemon may learn of a program's open only after the program has ended, and must not mistake that
+// open for the file system's.
 func (r *resource) isUsedByFileSystem(minor uint32) bool {
 	users, use := r.n.tracker(), r.n.uses([]*resource{r})[minor]
 	if use.Descriptor && use.Writable {
@@ -98,7 +103,8 @@ func (r *resource) isUsedByFileSystem(minor uint32) bool {
 	return users != nil && users.HasFileSystem(int(minor))
 }
 
-// beginsWithZeroes reports whether a volume is as blank as it has looked, so that a new one can be formatted.
+// beginsWithZeroes reports whether the first MiB of a volume really is blank. A new volume may then be formatted in
+// spite of the guard.
 func (r *resource) beginsWithZeroes(v *volume) bool {
 	const looked = 1 << 20
 	isGood := func(d replication.DeviceStatus) bool { return d.Vol == int(v.number) && d.Disk == state.UpToDate }

@@ -10,19 +10,20 @@ import (
 	"github.com/urbd/urbd/internal/kept"
 )
 
-// This file lets two daemons share a node during an upgrade. The old one leaves a few resources at a time, and the new one
-// rebuilds them. No resource has an engine in both. Close and Recover do the same for the last resources.
+// This file hands resources over in batches during an upgrade. The old daemon stops a few resources at a time, and the
+// new one rebuilds them. No resource has an engine in both daemons. Close and Recover do the same for the last batch.
 
 const (
-	// The resources of a turn pause together. Each turn also takes the round trips of a handshake, so there are not too many.
+	// The resources of a batch pause together. Each batch also takes the round trips of a handshake, so their number is
+	// limited.
 	smallestTurn = 8
 	mostTurns    = 32
 
-	turnPatience = 2 * restPatience // This is how long the resources of a turn may take to stop.
+	turnPatience = 2 * restPatience // How long the resources of a batch may take to stop.
 )
 
-// PlanTurns returns the names of the resources that can go to a successor before Close, for each turn. It leaves the last
-// turn to Close, and with it all resources that share something which only one daemon can have.
+// PlanBatches returns, for each batch, the names of the resources that can go to a successor before Close. It leaves
+// the last batch to Close, and with it all resources that share something which only one daemon can have.
 func (n *Node) PlanTurns() [][]string {
 	all := n.resourceList()
 	slices.SortFunc(all, func(a, b *resource) int { return strings.Compare(a.name(), b.name()) })
@@ -64,8 +65,8 @@ func (r *resource) hasIndexedMetaDisk() bool {
 	return slices.ContainsFunc(r.volumes, func(v *volume) bool { return v.disk != nil && v.disk.MetaDevIdx >= 0 })
 }
 
-// LeaveTurn stops resources for a successor that is running, and forgets them. No command may be under way or come later.
-// After ErrStuck the resources are still this node's, and Close waits for them.
+// HandOverBatch stops resources for a successor that is running, and forgets them. No command may be under way or come
+// later. After ErrStuck the resources are still this node's, and Close waits for them.
 func (n *Node) LeaveTurn(names []string) error {
 	n.endViews()
 	all := slices.DeleteFunc(n.resourceList(), func(r *resource) bool { return !slices.Contains(names, r.name()) })

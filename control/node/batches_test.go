@@ -55,7 +55,7 @@ func TestResourcesThatShareGoTogether(t *testing.T) {
 	}
 }
 
-// The next daemon serves the block device of a turn while this one lives, and neither Close nor Recover disturbs it.
+// The next daemon serves the block device of a batch while this one lives, and neither Close nor Recover disturbs it.
 func TestBlockDeviceGoesInATurn(t *testing.T) {
 	n := loneNode(t)
 	ctx, cancel := context.WithTimeout(context.Background(), 2*patience)

@@ -16,13 +16,14 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file starts, moves and stops the checksums of an attached disk. Every change is one of two sequences:
+// This file starts, moves and stops the checksums of an attached disk. The checksums are valid only while the
+// superblock and their label have the same checksum epoch. Every change is one of two sequences:
 //
-//	another seal is stable -> the meta data move -> the engine moves the checksums -> a new seal is stable
-//	another seal is stable -> the engine stops -> (a resize, or nothing) -> a new seal is stable -> the engine starts
+//	the epoch is invalidated -> the meta data move -> the engine moves the checksums -> a new epoch is stable
+//	the epoch is invalidated -> the engine stops -> (a resize, or nothing) -> a new epoch is stable -> the engine starts
 //
-// So no data are written unchecked while the superblock has the seal of the label. The caller of each function has the
-// turn. None takes the context of a request, because a sequence must not end in the middle of a step.
+// So no write bypasses the checksums while the two epochs match. The caller of each function holds the admin lock. No
+// function takes the context of a request, because a sequence must not end in the middle of a step.
 
 // sizeToHold returns the size of a running volume that a disk must hold when it is attached, or 0.
 func (r *resource) sizeToHold(v *volume) unit.Sector {
@@ -33,7 +34,7 @@ func (r *resource) sizeToHold(v *volume) unit.Sector {
 	return unit.Sector(health.SizeNeeded(&now, v.number, true))
 }
 
-// startSums has the engine keep the checksums of a plan, whose seal is stable.
+// startChecksums has the engine keep the checksums of a plan, whose epoch is stable.
 func (r *resource) startSums(e *engine.Engine, v *volume, b *bind.Backing, plan *checksum.Plan) error {
 	if err := e.StartSums(r.life, uint16(v.number), *plan); err != nil {
 		return err
@@ -52,7 +53,8 @@ func (r *resource) useSums(v *volume, b *bind.Backing, plan *checksum.Plan) {
 	b.Data.NoteWritesBelow(plan.Area.Start)
 }
 
-// stopSums stores the seal SealWanted, and ends the checksums if the disk has any. The disk offers as much as before.
+// stopChecksums invalidates the checksum epoch, and stops the checksums if the disk has any. The disk still wants
+// checksums, and offers as much room as before.
 func (r *resource) stopSums(v *volume, b *bind.Backing) control.Result {
 	if res := r.storeSeal(v, b, md.SealWanted, 0); !res.Succeeded() || b.Sums == nil {
 		return res
@@ -77,7 +79,8 @@ func (r *resource) eraseSums(v *volume, b *bind.Backing) control.Result {
 	return control.OK()
 }
 
-// storeSeal returns when the superblock is stable with the seal. If room is not 0, the disk offers that much from now on.
+// storeChecksumEpoch returns when the superblock is stable with that epoch. If room is not 0, the disk offers that much
+// from now on.
 func (r *resource) storeSeal(v *volume, b *bind.Backing, seal md.Seal, room unit.Sector) control.Result {
 	cmd := &replication.Command{Kind: replication.CmdSeal, Vol: int(v.number), Seal: seal}
 	if room != 0 {
@@ -120,8 +123,8 @@ func (r *resource) resumeSums(v *volume, b *bind.Backing) control.Result {
 	return control.OK()
 }
 
-// takeSpareRoom gives checksums to a disk that has waited for them, if its volume has turned out to leave the room. So it
-// is for a used disk that replaces another one: until it has met its peers, it may have data anywhere.
+// takeSpareRoom gives checksums to a disk that has waited for them, if its volume has turned out to leave the room.
+// That is the case for a used disk that replaces another one: until it has met its peers, it may have data anywhere.
 func (r *resource) takeSpareRoom(v *volume) {
 	b, needs := r.backingOf(v), r.needsOf(v)
 	if b == nil || needs.Used == 0 {
@@ -171,7 +174,7 @@ func (r *resource) moveSums(v *volume, b *bind.Backing, resize replication.Comma
 	k.MaxSize = unit.SectorsOf(b.Sums.Start)
 	resize.Capacity, resize.KeepsSize = &k, true
 	if res := r.command(r.life, &resize); !res.Succeeded() && !r.hasMetaDataAt(v, &k) {
-		r.storeSeal(v, b, oldSeal, 0) // If this fails too, the next attach draws another seal.
+		r.storeSeal(v, b, oldSeal, 0) // If this fails too, the next attach starts another epoch.
 		return res
 	}
 	b.Adopt(&k)
@@ -184,7 +187,8 @@ func (r *resource) moveSums(v *volume, b *bind.Backing, resize replication.Comma
 	return r.storeSeal(v, b, md.Seal(plan.Seal), 0)
 }
 
-// resumeSumsAfterResize follows each resize, whether it has succeeded or not.
+// resumeChecksumsAfterResize calls resumeChecksums after each resize, whether that has succeeded or not. It returns
+// remarks for the administrator.
 func (r *resource) resumeSumsAfterResize(v *volume, b *bind.Backing, hadSums bool) (notes []string) {
 	switch res := r.resumeSums(v, b); {
 	case !res.Succeeded():

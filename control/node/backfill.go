@@ -15,9 +15,11 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file lets the keeper of the scrubs learn the checksums that a disk lacks, and tells how far a disk is protected.
+// This file lets the scrub manager backfill the checksums that a disk lacks, and reports how much of a disk has
+// checksums.
 
-// noteSums tells the keeper that the engine has begun the checksums of a volume for so many bytes, or with 0 has ended them.
+// noteChecksums tells the scrub manager that the engine now keeps checksums for that many bytes of a volume. With 0 the
+// engine has stopped keeping them.
 func (r *resource) noteSums(v *volume, bytes uint64) {
 	r.mu.Lock()
 	v.sums = scrub.Sums{Life: v.sums.Life + 1, Bytes: bytes}
@@ -38,12 +40,13 @@ func (x scrubbedResource) Mend(ctx context.Context, volume uint32, page mend.Ran
 	bad, self := volumeRange{int(volume), page.Offset, page.Bytes}, uint32(1)<<view.Self
 	err := r.mendRange(ctx, bad, view.Primaries == self)
 	if view.Primaries != self {
-		r.haveMended(bad) // Beside a Primary only that node can store a finding.
+		r.haveMended(bad) // While there is a Primary, only that node can store a finding.
 	}
 	return err
 }
 
-// countedDamage is how many damaged blocks of an attached disk's checksums the keeper has been told of.
+// countedDamage is the number of damaged checksum blocks of an attached disk that the scrub manager has counted
+// already.
 type countedDamage struct {
 	backing *bind.Backing
 	blocks  uint64

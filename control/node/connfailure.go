@@ -16,11 +16,11 @@ import (
 // split brain.
 const briefConnection = 5 * time.Second
 
-// trouble is what the daemon remembers of a connection that is down, in order to tell the administrator.
-// All but partedAt and breaks is forgotten when the connection is up again.
+// connFailure is what the daemon remembers of a connection that is down, in order to tell the administrator. All but
+// replicatedUntil and breaks is forgotten when the connection is up again.
 type trouble struct {
 	cause      state.Cause // Why the connection is not up.
-	why        string      // The same for people.
+	why        string      // The cause as a text for people.
 	apartSince uint64      // When the connection ended, in seconds since 1970; 0 if this daemon did not see it end.
 	splitSince uint64      // When a split brain was first found. This is kept if why changes later.
 

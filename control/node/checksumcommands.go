@@ -11,7 +11,7 @@ import (
 	"github.com/urbd/urbd/replication/md/mdfile"
 )
 
-// This file carries out "urbdadm checksums" with the steps of sums.go.
+// This file carries out "urbdadm checksums" with the steps of checksums.go.
 
 // ChangeChecksums answers genl.CmdChecksums.
 func (n *Node) ChangeChecksums(ctx context.Context, minor uint32, change genl.ChecksumsChange) control.Result {
@@ -96,8 +96,8 @@ func (r *resource) moveSumsEarly(v *volume, b *bind.Backing) control.Result {
 	return r.fitSumsToResize(v, b, replication.Command{Kind: replication.CmdResize, Vol: int(v.number), Capacity: k})
 }
 
-// addSums gives a disk checksums. A disk without the room notes the wish, so that the volume does not take the room
-// that the administrator is about to make.
+// addChecksums gives a disk checksums. A disk that lacks the room records that it wants them, so that the volume does
+// not take the room that the administrator is about to add.
 func (r *resource) addSums(v *volume, b *bind.Backing) control.Result {
 	if b.Sums != nil {
 		return succeedWith("The disk keeps checksums already.")
@@ -148,7 +148,7 @@ func (r *resource) forgetSums(v *volume, b *bind.Backing) control.Result {
 	if b.Sums == nil {
 		return succeedWith("The disk keeps no checksums.")
 	}
-	res := r.stopSums(v, b) // The old checksums stay as hints, by which a corrupt copy is still told from a good one.
+	res := r.stopSums(v, b) // The old checksums stay as untrusted ones, which can still tell a corrupt copy from a good one.
 	if res.Succeeded() {
 		res = r.resumeSums(v, b)
 	}

@@ -14,7 +14,8 @@ import (
 	"github.com/urbd/urbd/ublk/uapi"
 )
 
-// leftDevice is the state of a socket that one daemon leaves to the next.
+// leftDevice is the state of a socket that one daemon leaves to the next. It is sent as a gob, so the names of its
+// fields must not change.
 type leftDevice struct {
 	Info   uapi.DevInfo
 	Server *nbd.Legacy
@@ -22,8 +23,8 @@ type leftDevice struct {
 
 func (s *Sockets) keeperSocket() string { return filepath.Join(s.dir, "keeper") }
 
-// turnKeeperSocket is that of the keeper of one turn of an upgrade. If the successor fails before it takes those sockets,
-// they wait there beside the rest.
+// batchHolderSocket is the socket of the holder for one batch of an upgrade. If the successor fails before it takes
+// that batch, its sockets wait there beside the rest.
 func (s *Sockets) turnKeeperSocket() string { return filepath.Join(s.dir, "turn-keeper") }
 
 // LeaveTurn leaves some devices to a successor that calls TakeTurn. It ignores the ids that are no sockets.
@@ -38,7 +39,7 @@ func (s *Sockets) TakeTurn() {
 	s.inheritFrom(s.turnKeeperSocket())
 }
 
-// handToKeeper hands the live sockets among ids to a new keeper process, and forgets them. s.mu is held.
+// handToHolder hands the live sockets among ids to a new holder process, and forgets them. s.mu is held.
 func (s *Sockets) handToKeeper(keeper string, ids []int) error {
 	var left []leftDevice
 	var files []*os.File
@@ -81,9 +82,9 @@ func (s *Sockets) handToKeeper(keeper string, ids []int) error {
 	return nil
 }
 
-// inherit takes over the sockets that the previous daemon has left with the keeper. Only the first
-// call does anything. It must not be called before a device is needed, because during an upgrade this
-// daemon starts while the previous one still serves. s.mu is held.
+// inherit takes over the sockets that the previous daemon has left with the holder. Only the first call does anything.
+// It must not be called before a device is needed, because during an upgrade this daemon starts while the previous one
+// still serves. s.mu is held.
 func (s *Sockets) inherit() {
 	if s.inherited || s.volumes.TakesTurns() {
 		return

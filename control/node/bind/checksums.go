@@ -18,7 +18,7 @@ func (b *Backing) WhyNoSums() string {
 		return "its meta data are on another device"
 	case b.MD.Super.Version != md.V09:
 		return "its meta data have the format v08"
-	case l.DAX: // Kernel DRBD would write to it without breaking the seal.
+	case l.DAX: // Kernel DRBD would write to it without invalidating the checksum epoch.
 		return "it is persistent memory (DAX)"
 	case l.LogicalBlock > checksum.BlockBytes:
 		return fmt.Sprintf("its sectors have %d bytes, and a checksum covers %d", l.LogicalBlock, checksum.BlockBytes)
@@ -35,7 +35,7 @@ func (b *Backing) planSums(conf *replication.DiskConf) (err error) {
 	if b.WhyNoSums() != "" {
 		asked = append(asked, b.MD.Layout.MaxData)
 	}
-	found := *b.MD // The seal that the disk came with decides how much may be erased.
+	found := *b.MD // The checksum epoch that the disk came with decides how much may be erased.
 	hadSums := found.Super.Seal.IsDrawn()
 	if b.place.OffersSums && b.TakesOffer() {
 		b.MD.Super.Seal = md.SealWanted

@@ -16,9 +16,10 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file answers what the owner of a view, or an administrator, asks about a block that has failed its checksum.
+// This file answers the requests of a view's owner, or of an administrator, about a corrupt block.
 
-// forBlock makes the handler of such a request. It repeats the work for as long as its looks are dropped.
+// forBlock makes the handler of such a request. It retries work, with backoff, for as long as its comparisons are
+// interrupted.
 func forBlock[T any](n *Node, work func(*resource, context.Context, protocol.Block, mend.Range) (T, error)) func(string, protocol.Block) (T, error) {
 	return func(name string, b protocol.Block) (answer T, _ error) {
 		r, err := n.viewedResource(name)
@@ -55,8 +56,9 @@ func (r *resource) rangeOfBlock(b protocol.Block) (mend.Range, error) {
 	return mend.Range{Offset: uint64(b.Offset), Bytes: uint32(min(unit.BlockSize, devices[i].Size.Bytes()-uint64(b.Offset)))}, nil
 }
 
-// findBlock returns the copy of a block that has a checksum, or nil if the good disks have other contents. The look makes the
-// core meet the block if our disk has lost it, and the mend then goes its usual way. A view need not wait for that.
+// findBlock returns the copy of a block that matches the given checksum, or nil if the good disks have other contents.
+// If the local copy is bad, the comparison makes the core notice that, and the usual repair follows. A view need not
+// wait for the repair.
 func (r *resource) findBlock(ctx context.Context, b protocol.Block, block mend.Range) ([]byte, error) {
 	fits := func(data []byte) bool {
 		return len(data) == checksum.BlockBytes && checksum.Of(data) == checksum.Sum(b.Sum)
@@ -83,7 +85,8 @@ func (r *resource) copiesOfBlock(ctx context.Context, b protocol.Block, block me
 	return copies, err
 }
 
-// acceptBlock makes our copy of a block the good one, if it fails only its checksum and no other copy is good.
+// acceptBlock declares the local copy of a block good, if it is readable but fails its checksum, and no other copy is
+// good.
 func (r *resource) acceptBlock(ctx context.Context, b protocol.Block, block mend.Range) ([]protocol.Copy, error) {
 	copies, err := r.copiesOfBlock(ctx, b, block)
 	own := slices.IndexFunc(copies, func(c protocol.Copy) bool { return c.IsLocal })
@@ -103,7 +106,7 @@ func (r *resource) acceptBlock(ctx context.Context, b protocol.Block, block mend
 	return copies, nil
 }
 
-// haveMended has the Primary mend a range, whether or not our disk has listed it. It does not block.
+// requestRepair has the Primary repair a range, whether or not the local disk has listed it as bad. It does not block.
 func (r *resource) haveMended(bad volumeRange) {
 	s := r.status()
 	primary := slices.IndexFunc(s.Conns, func(c replication.ConnStatus) bool { return c.Role == state.Primary })

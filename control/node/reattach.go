@@ -15,11 +15,11 @@ import (
 	"github.com/urbd/urbd/replication/md"
 )
 
-// This file attaches a disk again that was left behind because it hung.
+// This file reattaches a disk that the core has detached because it hung.
 //
-// A late write of the hung disk must not land on what a resync has copied. The open of the disk rules that out, because it
-// fails with EBUSY while any request has not ended. In this daemon disk.File counts those requests. Those of an earlier
-// daemon keep that daemon's descriptor alive, and with it the exclusive open or the lock.
+// A late write of the hung disk must not land on what a resync has copied. The open of the disk rules that out, because
+// it fails with EBUSY while any request is in flight. In this daemon, disk.File counts those requests. The requests of
+// an earlier daemon keep that daemon's descriptor alive, and with it the exclusive open or the lock.
 
 const (
 	// The first comeback has no pause. From the second one on the pause doubles from the first value to the second.
@@ -31,16 +31,16 @@ const (
 	busyDiskPause = time.Second
 )
 
-// comeback is what a volume knows of the hangs of its disk. resource.mu guards it.
+// reattachState is what a volume knows of the hangs of its disk. resource.mu guards it.
 type comeback struct {
 	disk     *control.DiskConf  // The disk that is to be attached again, or nil.
-	cancel   context.CancelFunc // It ends the goroutine that does so, and is nil while there is none.
+	cancel   context.CancelFunc // It ends the goroutine of reattachLoop, and is nil while there is none.
 	isBarred bool               // An administrator has asked for a detach since the last attach.
-	hangs    int                // How often the disk has hung, or has failed to come back, since its hangs were forgotten.
+	hangs    int                // How often the disk has hung or has failed to attach, since the count was last reset.
 	hungAt   time.Duration      // When, since boot, the disk was last known not to work.
 }
 
-// noteHang notes that a disk has been left behind.
+// noteHang records that a disk was detached because it hung.
 func (c *comeback) noteHang(disk *control.DiskConf, now time.Duration) {
 	if now-c.hungAt >= hangsForgottenAfter {
 		c.hangs = 0
@@ -48,7 +48,7 @@ func (c *comeback) noteHang(disk *control.DiskConf, now time.Duration) {
 	c.disk, c.hangs, c.hungAt = disk, c.hangs+1, now
 }
 
-// pause returns how long the disk stays away after its last request has ended.
+// pause returns how long the disk stays detached after its last request has ended.
 func (c *comeback) pause() time.Duration {
 	if c.hangs <= 1 {
 		return 0
@@ -64,8 +64,8 @@ func (c *comeback) end() {
 	c.disk, c.cancel = nil, nil
 }
 
-// barComeback ends a comeback because an administrator decides about the disk, and returns the disk that was to come
-// back, or nil. If isDetach is set, a disk that is left behind from now on stays away too.
+// cancelReattach cancels a pending reattach because an administrator decides about the disk. It returns the disk that
+// was to be reattached, or nil. If isDetach is set, a disk that hangs from now on stays detached too.
 func (r *resource) barComeback(v *volume, isDetach bool) *control.DiskConf {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -75,7 +75,7 @@ func (r *resource) barComeback(v *volume, isDetach bool) *control.DiskConf {
 	return disk
 }
 
-// hasComeBack reports whether a volume has a disk that was once left behind.
+// wasReattached reports whether the attached disk of a volume has hung before.
 func (r *resource) hasComeBack(v *volume) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -89,14 +89,14 @@ func (r *resource) awaitsComeback(v *volume) bool {
 	return v.comeback.disk != nil
 }
 
-// unbarComeback is called when a detach has been refused.
+// allowReattach takes back the effect of isDetach in cancelReattach, after the detach has been refused.
 func (r *resource) unbarComeback(v *volume) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	v.comeback.isBarred = false
 }
 
-// restoreComeback takes up a comeback that an attach has ended in vain. disk may be nil.
+// restoreReattach resumes a reattach that was cancelled for an attach which then failed. disk may be nil.
 func (r *resource) restoreComeback(v *volume, disk *control.DiskConf) {
 	r.mu.Lock()
 	if disk != nil && !v.comeback.isBarred {
@@ -106,8 +106,8 @@ func (r *resource) restoreComeback(v *volume, disk *control.DiskConf) {
 	r.startComeback(v)
 }
 
-// startComeback journals that a disk is to come back, and starts the goroutine that sees to it. It does nothing if there
-// is no such disk, or if that goroutine runs already.
+// startReattach journals that a disk is to be reattached, and starts reattachLoop. It does nothing if there is no such
+// disk, or if the loop runs already.
 func (r *resource) startComeback(v *volume) {
 	r.mu.Lock()
 	disk := v.comeback.disk
@@ -122,7 +122,7 @@ func (r *resource) startComeback(v *volume) {
 	r.spawn(func() { r.bringBack(ctx, v, disk) })
 }
 
-// bringBack tries to attach a disk until that has succeeded, has no prospect, or ctx ends.
+// reattachLoop tries to attach a disk until that succeeds, fails permanently, or ctx ends.
 func (r *resource) bringBack(ctx context.Context, v *volume, disk *control.DiskConf) {
 	log := r.log.With().Uint32("volume", v.number).Str("device", disk.BackingDev).Logger()
 	for ctx.Err() == nil {
@@ -161,9 +161,9 @@ func (r *resource) bringBack(ctx context.Context, v *volume, disk *control.DiskC
 	}
 }
 
-// tryComeback makes one attempt to attach a disk. isHopeless says that only an administrator can help.
+// tryReattach makes one attempt to attach a disk. isPermanent says that only an administrator can help.
 //
-// The disk may hang again at any moment. So it is opened without the turn, by a goroutine for which nobody waits.
+// The disk may hang again at any moment. So it is opened without the admin lock, by a goroutine for which nobody waits.
 func (r *resource) tryComeback(ctx context.Context, v *volume, disk *control.DiskConf) (res control.Result, isHopeless bool) {
 	isClosed := r.listAsHung(v)
 	release := func() {}
@@ -210,16 +210,17 @@ func (r *resource) tryComeback(ctx context.Context, v *volume, disk *control.Dis
 	return r.finishComeback(v, o), isAnother || hasBadMetaData
 }
 
-// finishComeback hands an opened disk to the core. The caller has the turn.
+// finishComeback hands an opened disk to the core. The caller holds the admin lock.
 func (r *resource) finishComeback(v *volume, o *openedDisk) control.Result {
-	// The daemon's end waits for the core's answer. The engine sees to it that the disk cannot hold that up.
+	// The daemon's shutdown waits for the core's answer. The engine makes sure that a hung disk cannot delay that
+	// answer.
 	served, cancel := whileServed(context.Background(), r.currentEngine(), forever)
 	defer cancel()
 	o.isReturning = true
-	v.closingMu.Lock() // If the disk is left behind again at once, this comeback must end before the next one begins.
+	v.closingMu.Lock() // If the disk hangs again at once, this reattach must end before the next one begins.
 	res := r.attachOpened(served, v, o)
 	r.mu.Lock()
-	wasDetached := v.comeback.isBarred // A forced detach does not wait for the turn.
+	wasDetached := v.comeback.isBarred // A forced detach does not wait for the admin lock.
 	if res.Succeeded() {
 		v.comeback.end()
 		v.comeback.hungAt = sinceBoot()

@@ -2,24 +2,24 @@ package netlink
 
 import "sync"
 
-// How many requests are worked on at once; the next one is refused with EBUSY.
-// Whoever is not root has some of the places, and one user some of those: a program
-// that asks and does not read the answers keeps a place until sendPatience is over.
+// These limit how many requests are worked on at once. A further request is refused with EBUSY. Users other than root
+// get only some of the slots, and each of them only a few: a program that asks and does not read the answers keeps a
+// slot until sendTimeout is over.
 const (
 	maxInFlight = 128
 	maxOthers   = 96
 	maxOfUser   = 16
 )
 
-// places are those that are taken.
+// requestSlots counts the requests that are being worked on.
 type places struct {
 	mu     sync.Mutex
 	all    int
-	others int            // of users but root
-	of     map[uint32]int // of each of them
+	others int            // The requests of all users but root.
+	of     map[uint32]int // The requests of each of those users, by uid.
 }
 
-// take reports whether uid gets one, which free gives back.
+// take reserves a slot for uid, and returns false if there is none. free releases the slot.
 func (p *places) take(uid uint32) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

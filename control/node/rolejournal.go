@@ -12,7 +12,8 @@ import (
 // a demotion before the core begins it. The core tells its peers of a demotion before it answers the command, and one
 // of them may be promoted at once. An engine that resumed as Primary after that could be a second writer.
 //
-// The engine's notebook says exactly whether the core was Primary, and corrects a journal that says Secondary.
+// The engine's request journal says exactly whether the core was Primary, and corrects a resource journal that says
+// Secondary.
 
 // demotion describes what a demotion will have changed when the core has made it.
 type demotion struct {
@@ -43,12 +44,12 @@ func (r *resource) isJournalledAsDropped(v *volume) bool {
 	return v.dev.dropped || r.demotion != nil && slices.Contains(r.demotion.dropped, v)
 }
 
-// takeRoleFromNotes sets the role with which a new engine starts. That is the journal's role, unless the last core was
+// restoreRole sets the role with which a new engine starts. That is the journal's role, unless the last core was
 // Primary when it died. That core may have answered writes, so the resource then counts as promoted by an open.
 //
 // There are two exceptions. A forced demotion is always completed, because it may have failed requests already. And the
-// notes of a daemon that kept no votes are not believed, because such an old version may have left notes of a promotion
-// that ended long ago.
+// request journal of a daemon that kept no votes is not trusted, because such an old version may have left a promotion
+// in it that ended long ago.
 func (r *resource) takeRoleFromNotes(notebook *engine.Notebook) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
