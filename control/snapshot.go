@@ -9,50 +9,52 @@ import (
 
 // A Resource of a snapshot, with all that belongs to it.
 type Resource struct {
-	Name        string
-	Opts        ResourceOpts // NodeID is ours
-	Info        genl.ResourceInfo
-	Stats       genl.ResourceStatistics
-	Devices     []Device
-	Connections []Connection
-	Facts       genl.ResourceFacts // All Facts are complete only in an answer to genl.CmdGetFacts.
+	Name        string                  `json:"Name"`
+	Opts        ResourceOpts            `json:"Opts"` // NodeID is ours
+	Info        genl.ResourceInfo       `json:"Info"`
+	Stats       genl.ResourceStatistics `json:"Stats"`
+	Devices     []Device                `json:"Devices"`
+	Connections []Connection            `json:"Connections"`
+	Facts       genl.ResourceFacts      `json:"Facts"` // All Facts are complete only in an answer to genl.CmdGetFacts.
 }
 
 // A Device is a volume on this node.
 type Device struct {
-	Volume, Minor uint32
-	Conf          DeviceConf
-	Disk          *DiskConf // nil while no disk is attached
-	Info          genl.DeviceInfo
-	Stats         genl.DeviceStatistics
-	Facts         genl.DeviceFacts
+	Volume uint32                `json:"Volume"`
+	Minor  uint32                `json:"Minor"`
+	Conf   DeviceConf            `json:"Conf"`
+	Disk   *DiskConf             `json:"Disk"` // nil while no disk is attached
+	Info   genl.DeviceInfo       `json:"Info"`
+	Stats  genl.DeviceStatistics `json:"Stats"`
+	Facts  genl.DeviceFacts      `json:"Facts"`
 }
 
 // A Connection to one peer. Its name is Net.Name.
 type Connection struct {
-	PeerNodeID  uint32
-	Net         NetConf
-	Info        genl.ConnectionInfo
-	Stats       genl.ConnectionStatistics
-	Paths       []PathState
-	PeerDevices []PeerDevice
-	Facts       genl.ConnectionFacts
+	PeerNodeID  uint32                    `json:"PeerNodeID"`
+	Net         NetConf                   `json:"Net"`
+	Info        genl.ConnectionInfo       `json:"Info"`
+	Stats       genl.ConnectionStatistics `json:"Stats"`
+	Paths       []PathState               `json:"Paths"`
+	PeerDevices []PeerDevice              `json:"PeerDevices"`
+	Facts       genl.ConnectionFacts      `json:"Facts"`
 }
 
 // A PathState is a path and whether the connection runs over it.
 type PathState struct {
 	Path
-	Established bool
+	Established bool `json:"Established"`
 }
 
 // A PeerDevice is a volume on a peer.
 type PeerDevice struct {
-	Volume, Minor uint32 // the minor is ours
-	Conf          PeerDeviceConf
-	Info          genl.PeerDeviceInfo
-	Stats         genl.PeerDeviceStatistics
-	TimeoutType   uint32 // genl.TimeoutDefault ...: which wfc-timeout applies
-	Facts         genl.PeerDeviceFacts
+	Volume      uint32                    `json:"Volume"`
+	Minor       uint32                    `json:"Minor"` // the minor is ours
+	Conf        PeerDeviceConf            `json:"Conf"`
+	Info        genl.PeerDeviceInfo       `json:"Info"`
+	Stats       genl.PeerDeviceStatistics `json:"Stats"`
+	TimeoutType uint32                    `json:"TimeoutType"` // genl.TimeoutDefault ...: which wfc-timeout applies
+	Facts       genl.PeerDeviceFacts      `json:"Facts"`
 }
 
 // Sort brings a snapshot into the order of dumps: resources by name, volumes and

@@ -140,8 +140,8 @@ type ForgetPeerParms struct {
 
 // PathParms is struct path_parms: the two ends of a path.
 type PathParms struct {
-	MyAddr   Addr `nla:"1,my_addr"`
-	PeerAddr Addr `nla:"2,peer_addr"`
+	MyAddr   Addr `nla:"1,my_addr" json:"MyAddr"`
+	PeerAddr Addr `nla:"2,peer_addr" json:"PeerAddr"`
 }
 
 // PutPaths appends all paths of a connection to one nest, my and peer address in

@@ -25,8 +25,8 @@ var connectedFile = stored.Kind{Limit: stored.LargeLimit, IsPrivate: true, IsVol
 
 // connectionID names a connection.
 type connectionID struct {
-	Resource string
-	NodeID   uint32
+	Resource string `json:"Resource"`
+	NodeID   uint32 `json:"NodeID"`
 }
 
 // Ready returns nil once the block devices of the last daemon are taken over, and the connections that

@@ -34,20 +34,20 @@ const (
 
 // step is one line from the daemon. A session is the steps of one inquiry.
 type step struct {
-	Session uint64
-	Op      op
-	Path    string `json:",omitempty"`
+	Session uint64 `json:"Session"`
+	Op      op     `json:"Op"`
+	Path    string `json:"Path,omitempty"`
 }
 
 // result is the helper's answer to a step.
 type result struct {
-	Session uint64
-	Err     string `json:",omitempty"`
-	Marker  int64  `json:",omitempty"` // The marker's offset in bytes; -1 if the disk is smaller than a page.
-	Cached  bool   `json:",omitempty"` // The page cache has pages.
-	Others  bool   `json:",omitempty"` // The page cache has pages other than the marker.
-	Last    bool   `json:",omitempty"` // Our close is the last one. It may not have returned yet.
-	Ended   bool   `json:",omitempty"` // The helper has closed the disk for good.
+	Session uint64 `json:"Session"`
+	Err     string `json:"Err,omitempty"`
+	Marker  int64  `json:"Marker,omitempty"` // The marker's offset in bytes; -1 if the disk is smaller than a page.
+	Cached  bool   `json:"Cached,omitempty"` // The page cache has pages.
+	Others  bool   `json:"Others,omitempty"` // The page cache has pages other than the marker.
+	Last    bool   `json:"Last,omitempty"`   // Our close is the last one. It may not have returned yet.
+	Ended   bool   `json:"Ended,omitempty"`  // The helper has closed the disk for good.
 }
 
 // Serve is the main of the helper process. It serves any number of inquiries at once, each on a

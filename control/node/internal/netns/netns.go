@@ -20,8 +20,8 @@ import (
 
 // ID is a network namespace.
 type ID struct {
-	Inode  uint64 // /proc shows it. The kernel gives it to another namespace when this one has ended.
-	Cookie uint64 // SO_NETNS_COOKIE. The kernel never gives it twice during a boot.
+	Inode  uint64 `json:"Inode"`  // /proc shows it. The kernel gives it to another namespace when this one has ended.
+	Cookie uint64 `json:"Cookie"` // SO_NETNS_COOKIE. The kernel never gives it twice during a boot.
 }
 
 const own = "/proc/thread-self/ns/net"
