@@ -168,7 +168,7 @@ func TestRefused(t *testing.T) {
 		{"peer is me", genl.ErrInvalidRequest, genl.CmdNewPeer, []part{peer(0)}},
 		{"peer out of range", genl.ErrInvalidRequest, genl.CmdNewPeer, []part{peer(32)}},
 		{"transport", genl.ErrCreateTransport, genl.CmdNewPeer, []part{peer(2), net(fv{Number: 35, Value: "rdma"})}},
-		{"hash", genl.ErrAuthAlg, genl.CmdNewPeer, []part{peer(2), net(fv{Number: 2, Value: "rot13"})}},
+		{"hash", genl.ErrAuthAlg, genl.CmdNewPeer, []part{peer(2), net(fv{Number: 2, Value: "nosuch"})}},
 		{"connection name", genl.ErrInvalidRequest, genl.CmdNewPeer, []part{peer(2), net(fv{Number: 31, Value: "beta"})}},
 		{"name that is not UTF-8", genl.ErrInvalidRequest, genl.CmdNewPeer, []part{peer(2), net(fv{Number: 31, Value: "m\xfcnchen"})}},
 		{"name of two lines", genl.ErrInvalidRequest, genl.CmdNewPeer, []part{peer(2), net(fv{Number: 31, Value: "a\nb"})}},

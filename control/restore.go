@@ -39,7 +39,7 @@ func (r Restore) Has(volume int) bool { return slices.Contains(r.Volumes, volume
 
 // Refusal says why nobody may use the resource, and what to do. It is for a restore that is unfinished.
 func (r Restore) Refusal(resource string) string {
-	what := cmp.Or(r.Doubt, fmt.Sprintf("a restore of the state %s has not ended, so %s has only a part of it", r.State, resource))
+	what := cmp.Or(r.Doubt, fmt.Sprintf("a restore of the backup %s has not ended, so %s has only a part of it", r.State, resource))
 	return fmt.Sprintf("%s. 'urbdadm health %s' says how to finish the restore, or to give it up", what, resource)
 }
 

@@ -135,18 +135,15 @@ func credentials(oob []byte) (uid uint32, pid int32) {
 	return nobody, 0
 }
 
-// How long a full receiver is waited for. Netlink does not tell a sender when
-// its receiver has room again, so the wait is a series of growing pauses.
-const (
-	sendPatience = 10 * time.Second
-	sendPauseMax = 50 * time.Millisecond
-)
+// sendPatience is how long a send waits for a receiver whose buffer is full. Netlink does not tell a sender when that
+// buffer has space again, so the sender retries with backoff.
+const sendPatience = 10 * time.Second
 
 // send delivers b to a port id. A receiver that does not read for sendPatience is
 // given up with EAGAIN; one that is gone is ECONNREFUSED.
 func (s *socket) send(port uint32, b []byte) error {
 	deadline := time.Now().Add(sendPatience)
-	backoff := pause.Backoff{First: time.Millisecond, Max: sendPauseMax}
+	backoff := pause.Backoff{First: time.Millisecond, Max: 50 * time.Millisecond}
 	for {
 		err := s.sendOnce(port, 0, b)
 		if err != unix.EAGAIN || time.Now().After(deadline) {

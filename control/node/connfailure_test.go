@@ -137,11 +137,11 @@ func leftOverRetry(t *testing.T, r *resource, peer uint8) {
 	}
 	withTurn(func() {
 		r.mu.Lock()
-		r.peerRetries.pause = 0
+		r.peerRetries.backoff.First = 0
 		r.mu.Unlock()
 		r.retryRefusedPeer(peer)
 		r.mu.Lock()
-		r.peerRetries.pause, r.peerRetries.count[peer] = refusedPause, 0
+		r.peerRetries.backoff, r.peerRetries.count[peer] = refusedBackoff, 0
 		r.mu.Unlock()
 	})
 	for due := true; due; time.Sleep(time.Millisecond) {

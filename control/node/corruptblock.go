@@ -18,6 +18,9 @@ import (
 
 // This file answers the requests of a view's owner, or of an administrator, about a corrupt block.
 
+// compareBackoff has the delays between the attempts of a comparison for which a view or an administrator waits.
+var compareBackoff = pause.Backoff{First: 10 * time.Millisecond, Max: time.Second}
+
 // forBlock makes the handler of such a request. It retries work, with backoff, for as long as its comparisons are
 // interrupted.
 func forBlock[T any](n *Node, work func(*resource, context.Context, protocol.Block, mend.Range) (T, error)) func(string, protocol.Block) (T, error) {
@@ -32,11 +35,11 @@ func forBlock[T any](n *Node, work func(*resource, context.Context, protocol.Blo
 		}
 		ctx, cancel := context.WithTimeout(r.life, protocol.MendPatience)
 		defer cancel()
-		for delay := 10 * time.Millisecond; ; delay = min(2*delay, time.Second) {
+		for backoff := compareBackoff; ; {
 			if answer, err = work(r, ctx, b, block); !errors.Is(err, mend.ErrInterrupted) {
 				return answer, err
 			}
-			if pause.For(ctx, delay) != nil {
+			if backoff.Wait(ctx) != nil {
 				return answer, fmt.Errorf("%w. See 'urbdadm health %s'", err, name)
 			}
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
 )
@@ -12,11 +13,10 @@ import (
 // hours, for example under "rr-conflict retry-connect" until somebody demotes a Primary. Each attempt costs a transaction
 // of the whole cluster, a write of the meta data on both nodes, a run of the handler "disconnected", and lines of log.
 
-const (
-	freeHandshakes = 3                     // A node tries again at once until that many handshakes in a row have failed.
-	firstDialPause = 10 * time.Millisecond // The pause doubles with each further failure.
-	mostDialPause  = time.Second
-)
+// freeHandshakes is how many handshakes in a row may fail before dialBackoff applies.
+const freeHandshakes = 3
+
+var dialBackoff = pause.Backoff{First: 10 * time.Millisecond, Max: time.Second}
 
 // failedHandshakes counts the connections to a peer that have been made since the last successful handshake.
 type failedHandshakes int
@@ -36,7 +36,7 @@ func (n failedHandshakes) pause() time.Duration {
 	if n < freeHandshakes {
 		return 0
 	}
-	return min(firstDialPause<<min(n-freeHandshakes, 16), mostDialPause)
+	return dialBackoff.Delay(int(n - freeHandshakes))
 }
 
 func (r *resource) countHandshakes(t replication.Transition) {
@@ -50,9 +50,9 @@ func (r *resource) countHandshakes(t replication.Transition) {
 // pauseBeforeDial waits until the next attempt to connect to a peer is due.
 func (r *resource) pauseBeforeDial(ctx context.Context, peer uint8) {
 	r.mu.Lock()
-	pause := r.handshakes[peer%maxNodes].pause()
+	delay := r.handshakes[peer%maxNodes].pause()
 	r.mu.Unlock()
-	if pause > 0 {
-		r.sleep(ctx, pause)
+	if delay > 0 {
+		r.sleep(ctx, delay)
 	}
 }

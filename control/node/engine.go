@@ -67,7 +67,7 @@ func (r *resource) startEngine() error {
 	r.takeRoleFromNotes(notebook)
 	shown, doubted, first := notebook.Shown(), notebook.DoubtedCaches(), core.Status()
 	if notebook.WasDamaged() {
-		r.log.Error().Str("file", r.notebookFile()).Msg("the notes of the last engine are damaged, so only the journal counts. Check this machine's memory")
+		r.log.Error().Str("file", r.notebookFile()).Msg("the request journal of the last engine is damaged, so only the journal of the resource counts. Check this machine's memory")
 		for _, v := range r.volumeList() {
 			doubted = append(doubted, int(v.number))
 		}

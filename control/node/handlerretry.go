@@ -4,21 +4,18 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/pause"
 )
 
 // If a before-resync handler could not be run, it has not agreed, so its connection becomes StandAlone. But it has not
 // refused either, and the obstacle may pass. So the daemon connects again, unless an administrator has disconnected.
 
-// The pause before each retry doubles from the first value to the second.
-const (
-	firstHandlerPause   = 5 * time.Second
-	longestHandlerPause = 5 * time.Minute
-)
+var handlerBackoff = pause.Backoff{First: 5 * time.Second, Max: 5 * time.Minute}
 
 // handlerRetry is what a resource remembers of the handlers that could not be run for a peer.
 type handlerRetry struct {
-	pause time.Duration // The last pause, or 0 if the last handler has answered.
-	due   *time.Timer   // The timer of the planned retry. It is nil if none is planned, as after each connect.
+	failures int         // How many handlers in a row could not be run.
+	due      *time.Timer // The timer of the planned retry. It is nil if none is planned, as after each connect.
 }
 
 // noteResyncHandler plans a retry of the connection if a handler before a resync was not run.
@@ -30,12 +27,12 @@ func (r *resource) noteResyncHandler(c *connection, notRun bool) {
 		return
 	}
 	if !notRun {
-		x.pause = 0
+		x.failures = 0
 		r.mu.Unlock()
 		return
 	}
-	x.pause = min(max(2*x.pause, firstHandlerPause), longestHandlerPause)
-	due := time.NewTimer(x.pause)
+	due := time.NewTimer(handlerBackoff.Delay(x.failures))
+	x.failures++
 	x.due = due
 	r.mu.Unlock()
 	r.spawn(func() { r.retryAfterHandler(c, due) })

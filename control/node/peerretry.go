@@ -7,6 +7,7 @@ import (
 
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/node/bind"
+	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/replication/engine"
 )
 
@@ -15,17 +16,12 @@ import (
 // or the peer may be repaired meanwhile. So the daemon tries again at long intervals, unless an
 // administrator has disconnected.
 
-// refusedPause is the pause before the first retry. Each further pause is twice as long, up to
-// longestRefusedPause.
-const (
-	refusedPause        = time.Minute
-	longestRefusedPause = time.Hour
-)
+var refusedBackoff = pause.Backoff{First: time.Minute, Max: time.Hour}
 
 // peerRetries is what a resource remembers of the peers that it has refused. The arrays are indexed by
 // node-id.
 type peerRetries struct {
-	pause     time.Duration  // The pause before the first retry.
+	backoff   pause.Backoff  // It is refusedBackoff, except in tests.
 	count     [maxNodes]int  // How many times in a row the peer was refused.
 	scheduled [maxNodes]bool // A retry is scheduled.
 }
@@ -55,7 +51,7 @@ func (p *peerDialer) Dial(ctx context.Context, node uint8) (*engine.Streams, err
 func (r *resource) retryRefusedPeer(peer uint8) {
 	r.mu.Lock()
 	x := &r.peerRetries
-	pause, waits := min(x.pause<<min(x.count[peer], 10), longestRefusedPause), x.scheduled[peer]
+	delay, waits := x.backoff.Delay(x.count[peer]), x.scheduled[peer]
 	x.scheduled[peer] = true
 	x.count[peer]++
 	r.mu.Unlock()
@@ -66,7 +62,7 @@ func (r *resource) retryRefusedPeer(peer uint8) {
 		select {
 		case <-r.life.Done():
 			return
-		case <-time.After(pause):
+		case <-time.After(delay):
 		}
 		if r.takeTurn(r.life) != nil {
 			return

@@ -20,7 +20,7 @@ func TestRefused(t *testing.T) {
 	for _, n := range []*testNode{a, b} { // Either node may be refused once more while the secret changes.
 		r := n.find("r")
 		r.mu.Lock()
-		r.peerRetries.pause = 20 * time.Millisecond
+		r.peerRetries.backoff.First = 20 * time.Millisecond
 		r.mu.Unlock()
 	}
 	a.await("connection", established)

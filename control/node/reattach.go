@@ -11,6 +11,7 @@ import (
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/node/bind"
 	"github.com/urbd/urbd/internal/ondisk/knowndisks"
+	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/md"
 )
@@ -21,10 +22,10 @@ import (
 // it fails with EBUSY while any request is in flight. In this daemon, disk.File counts those requests. The requests of
 // an earlier daemon keep that daemon's descriptor alive, and with it the exclusive open or the lock.
 
+// reattachBackoff applies from the second hang on. After its first hang a disk is reattached at once.
+var reattachBackoff = pause.Backoff{First: 10 * time.Second, Max: 10 * time.Minute}
+
 const (
-	// The first comeback has no pause. From the second one on the pause doubles from the first value to the second.
-	firstComebackPause   = 10 * time.Second
-	longestComebackPause = 10 * time.Minute
 	// hangsForgottenAfter is how long a disk must work until its next hang counts as the first.
 	hangsForgottenAfter = time.Hour
 	// busyDiskPause is the time between two attempts to open a busy disk. No event tells when another process closes it.
@@ -53,7 +54,7 @@ func (c *comeback) pause() time.Duration {
 	if c.hangs <= 1 {
 		return 0
 	}
-	return min(firstComebackPause<<min(c.hangs-2, 10), longestComebackPause)
+	return reattachBackoff.Delay(c.hangs - 2)
 }
 
 // end forgets the disk, and ends the goroutine that would attach it.
@@ -128,12 +129,12 @@ func (r *resource) bringBack(ctx context.Context, v *volume, disk *control.DiskC
 	for ctx.Err() == nil {
 		r.awaitHungBackingsUntil(ctx, v)
 		r.mu.Lock()
-		pause := v.comeback.pause()
+		delay := v.comeback.pause()
 		r.mu.Unlock()
-		if pause > 0 && ctx.Err() == nil {
-			log.Warn().Stringer("pause", pause).Msg("the disk has been away before: it is attached again after a pause")
+		if delay > 0 && ctx.Err() == nil {
+			log.Warn().Stringer("pause", delay).Msg("the disk has been away before: it is attached again after a pause")
 		}
-		if !r.sleep(ctx, pause) {
+		if !r.sleep(ctx, delay) {
 			return
 		}
 		res, isHopeless := r.tryComeback(ctx, v, disk)

@@ -16,7 +16,7 @@ func TestComebacksGetRarer(t *testing.T) {
 			t.Errorf("hang %d has the pause %v, want %d s", i+1, c.pause(), seconds)
 		}
 	}
-	if c.hangs = 1000; c.pause() != longestComebackPause {
+	if c.hangs = 1000; c.pause() != reattachBackoff.Max {
 		t.Errorf("hang 1000 has the pause %v", c.pause())
 	}
 	if c.noteHang(&control.DiskConf{}, now+time.Hour); c.pause() != 0 {

@@ -4,17 +4,16 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"github.com/urbd/urbd/internal/pause"
 )
 
 // This file keeps the devices of a resource in step with its states and its users. Whenever something may have changed,
 // one goroutine for each resource compares the existing devices with the devices that the resource needs.
 
-// The pause between two failed attempts doubles from the first value to the second. The loop has to poll,
-// because the kernel has no event for the end of most obstacles.
-const (
-	firstReconcilePause   = 20 * time.Millisecond
-	longestReconcilePause = 5 * time.Second
-)
+// reconcileBackoff has the delays between failed attempts. The loop has to poll, because the kernel has no event for
+// the end of most obstacles.
+var reconcileBackoff = pause.Backoff{First: 20 * time.Millisecond, Max: 5 * time.Second}
 
 // reconcileSoon wakes reconcileLoop. It does not wait.
 func (r *resource) reconcileSoon() {
@@ -27,18 +26,17 @@ func (r *resource) reconcileSoon() {
 // reconcileLoop runs until the resource is stopped.
 func (r *resource) reconcileLoop() {
 	var again <-chan time.Time
-	for pause := firstReconcilePause; ; {
+	for backoff := reconcileBackoff; ; {
 		select {
 		case <-r.life.Done():
 			return
 		case <-r.reconcileDue:
-			pause = firstReconcilePause
+			backoff.Reset()
 		case <-again:
-			pause = min(2*pause, longestReconcilePause)
 		}
 		again = nil
 		if !r.reconcileOnce() {
-			again = time.After(pause)
+			again = time.After(backoff.Next())
 		}
 	}
 }

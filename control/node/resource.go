@@ -152,7 +152,7 @@ type connection struct {
 }
 
 func (n *Node) newResource(name string) *resource {
-	r := &resource{n: n, turn: make(chan struct{}, 1), peerRetries: peerRetries{pause: refusedPause}, mends: newMends()}
+	r := &resource{n: n, turn: make(chan struct{}, 1), peerRetries: peerRetries{backoff: refusedBackoff}, mends: newMends()}
 	r.home = kept.NewHome(n.roots(), name)
 	r.leaveOnce = sync.OnceValue(r.leaveToNextDaemon)
 	r.log = n.cfg.Log.Hook(zerolog.HookFunc(r.logName))

@@ -13,19 +13,18 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/node/internal/frontend"
 	"github.com/urbd/urbd/internal/health/logbook"
+	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/engine"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/ublk/uapi"
 )
 
-// The pause between two attempts to become Primary again doubles from the first value to the second.
-const (
-	firstResumePause   = 100 * time.Millisecond
-	longestResumePause = 2 * time.Second
-	// takeOverPatience is how long a dead daemon may need to release its devices.
-	takeOverPatience = 10 * time.Second
-)
+// resumeBackoff has the delays between the attempts to become Primary again.
+var resumeBackoff = pause.Backoff{First: 100 * time.Millisecond, Max: 2 * time.Second}
+
+// takeOverPatience is how long a dead daemon may need to release its devices.
+const takeOverPatience = 10 * time.Second
 
 // resume promotes a resource that was Primary under its previous engine, and takes over its block devices.
 // It goes on trying, because I/O only waits meanwhile and nothing is lost. It gives up when the engine
@@ -50,7 +49,7 @@ func (r *resource) resume(e *engine.Engine, early bool) {
 		r.awaitPeers(ctx)
 	}
 	said := ""
-	for wait := firstResumePause; ; wait = min(2*wait, longestResumePause) {
+	for backoff := resumeBackoff; ; {
 		done, err := r.resumeInTurn(ctx, e)
 		if done || ctx.Err() != nil {
 			return
@@ -60,7 +59,7 @@ func (r *resource) resume(e *engine.Engine, early bool) {
 			r.setRecoveryWaitsFor(text)
 			r.log.Error().Err(err).Msg("I/O of the block devices waits")
 		}
-		if !r.sleep(ctx, wait) {
+		if !r.sleep(ctx, backoff.Next()) {
 			return
 		}
 	}

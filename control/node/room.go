@@ -11,6 +11,7 @@ import (
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/node/bind"
 	"github.com/urbd/urbd/internal/ondisk/signature"
+	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/disk"
@@ -232,8 +233,10 @@ func (r *resource) growWhenZeroed(v *volume, z *bind.Zeroing, size unit.Sector) 
 			r.warnOfUnusedRoom(v, z.Err.Error())
 			return
 		}
-		for pause := 100 * time.Millisecond; r.growOverZeroes(v, size) == resizeLater; pause = min(2*pause, 10*time.Second) {
-			if !r.sleep(r.life, pause+rand.N(pause)) { // Another disk is still being zeroed.
+		backoff := pause.Backoff{First: 100 * time.Millisecond, Max: 10 * time.Second}
+		for r.growOverZeroes(v, size) == resizeLater {
+			delay := backoff.Next()
+			if !r.sleep(r.life, delay+rand.N(delay)) { // Another disk is still being zeroed.
 				return
 			}
 		}

@@ -110,7 +110,7 @@ func (r *resource) reviewCertificates() {
 		var expiry ktls.Expiry
 		var warning string
 		if credentials, err := r.n.certificates.Load(tlsKeys(&c.net), now.Add(-credentialsFresh)); err != nil {
-			warning = fmt.Sprintf("No new connection can be made until this is mended: %v", err)
+			warning = fmt.Sprintf("No new connection can be made until this is fixed: %v", err)
 		} else {
 			expiry = credentials.Expiry(c.handshake)
 			warning = certs.ExpiryWarning(expiry, c.net.Name, now)

@@ -5,10 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/urbd/urbd/control"
-	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/internal/scrub/mend"
 	"github.com/urbd/urbd/internal/view/protocol"
 	"github.com/urbd/urbd/internal/view/views"
@@ -93,7 +91,7 @@ func (r *resource) mendForView(p protocol.Place) error {
 	ctx, cancel := context.WithTimeout(r.life, protocol.MendPatience)
 	defer cancel()
 	if p.Offset < 0 || p.Length <= 0 {
-		return errors.New("that is no place in a volume")
+		return errors.New("that range is not within a volume")
 	}
 	s := r.status()
 	i := slices.IndexFunc(s.Devices, func(d replication.DeviceStatus) bool { return d.Vol == p.Volume })
@@ -103,7 +101,7 @@ func (r *resource) mendForView(p protocol.Place) error {
 	first, end := unit.Outward(unit.SectorsOf(uint64(p.Offset)), unit.SectorsOf(uint64(min(p.Length, 8*mend.ExtentBytes)+unit.SectorSize-1)))
 	span := look.Span{From: first.Sector(), End: min(end.Sector(), s.Devices[i].Size)}
 	isCompared := false
-	for delay := 10 * time.Millisecond; ; delay = min(2*delay, time.Second) {
+	for backoff := compareBackoff; ; {
 		s := r.status()
 		isInUse, err := r.diskIsInUse(ctx, s, p.Volume)
 		switch {
@@ -118,10 +116,10 @@ func (r *resource) mendForView(p protocol.Place) error {
 		case !listsUnreadable(s, p.Volume, span):
 			return nil
 		case s.Role != state.Primary && !slices.ContainsFunc(s.Conns, func(c replication.ConnStatus) bool { return c.Role == state.Primary }):
-			return errors.New("it is mended as soon as a node is Primary. Until then, use another node")
+			return errors.New("it is repaired as soon as a node is Primary. Until then, use another node")
 		}
-		if err := pause.For(ctx, delay); err != nil {
-			return fmt.Errorf("it is not mended yet: %w. See 'urbdadm health %s'", err, r.name())
+		if err := backoff.Wait(ctx); err != nil {
+			return fmt.Errorf("it is not repaired yet: %w. See 'urbdadm health %s'", err, r.name())
 		}
 	}
 }

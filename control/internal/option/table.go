@@ -215,7 +215,7 @@ var diskOptions = in(SectionDisk, GroupDisk,
 	done(fixed(number("size", 0, 1<<41, "0", UnitSector, "bytes", dc(4, "disk_size", 64)))).
 		says("The volume has this size. With 0, it is as large as the smallest disk allows."),
 	done(enum("on-io-error", "detach", dc(6, "on_io_error", 32), "pass_on", "call-local-io-error", "detach")).
-		says("A disk that reports an error is detached (detach), or has the handler local-io-error run (call-local-io-error), or stays in use (pass_on). After a failed read it stays if it is the last good disk, or if the sector can be mended from a peer with urbd. A failed flush or an error on the meta data always detaches the disk. Applications see the error only if no peer can serve the request."),
+		says("A disk that reports an error is detached (detach), or has the handler local-io-error run (call-local-io-error), or stays in use (pass_on). After a failed read it stays if it is the last good disk, or if the sector can be repaired from a peer with urbd. A failed flush or an error on the meta data always detaches the disk. Applications see the error only if no peer can serve the request."),
 	boolean("disk-barrier", "no", dc(16, "disk_barrier", 1)).
 		says("In DRBD, writes are kept in order by barrier requests to the disk."),
 	done(boolean("disk-flushes", "yes", dc(17, "disk_flushes", 1))).
@@ -328,7 +328,7 @@ var handlerOptions = in(SectionHandlers, GroupHandler,
 	done(text("unfence-peer", "", Attr{})).
 		says("A peer that was fenced is UpToDate again, and may be allowed to become Primary."),
 	done(text("local-io-error", "", Attr{})).
-		says("This node's disk has reported an error that is no mendable bad sector, and on-io-error is call-local-io-error."),
+		says("This node's disk has reported an error that is not a repairable bad sector, and on-io-error is call-local-io-error."),
 	done(text("before-resync-target", "", Attr{})).
 		says("A resync to this node is about to begin. It waits for the handler, which can take a snapshot of the disk."),
 	done(text("after-resync-target", "", Attr{})).

@@ -41,7 +41,7 @@ func (b *Backing) planSums(conf *replication.DiskConf) (err error) {
 		b.MD.Super.Seal = md.SealWanted
 	}
 	if b.Sums, err = b.MD.PlanSums(rand.Uint64(), asked...); err != nil {
-		return fmt.Errorf("store the seal of the checksums on %s: %w", b.Meta.Path(), err)
+		return fmt.Errorf("store the checksum epoch on %s: %w", b.Meta.Path(), err)
 	}
 	if b.Sums == nil && b.MD.Super.Seal == md.SealWanted {
 		if err := found.EraseSums(found.Super.EffectiveSize); err != nil {

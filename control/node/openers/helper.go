@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/internal/jsonform"
+	"github.com/urbd/urbd/internal/pause"
 )
 
 // This file is the helper process. The server of a disk must not open the disk itself: if it died
@@ -110,8 +111,9 @@ func serveSession(steps <-chan step, answer func(result)) {
 			}
 			r, err = d.open()
 		case opUnmark:
-			for pause := time.Millisecond; !d.dropMarker() && pause < time.Second; pause *= 2 {
-				time.Sleep(pause)
+			backoff := pause.Backoff{First: time.Millisecond}
+			for delay := backoff.Next(); !d.dropMarker() && delay < time.Second; delay = backoff.Next() {
+				time.Sleep(delay)
 			}
 		case opBlank:
 			r.Last, err = d.blankIsClosed()
@@ -207,8 +209,9 @@ func (d *openDisk) closeIsLast(last func()) bool {
 	go func() {
 		defer unix.Close(stack)
 		text := make([]byte, 4096)
-		for pause := 100 * time.Microsecond; !decided.Load(); pause = min(2*pause, 50*time.Millisecond) {
-			time.Sleep(pause)
+		backoff := pause.Backoff{First: 100 * time.Microsecond, Max: 50 * time.Millisecond}
+		for !decided.Load() {
+			time.Sleep(backoff.Next())
 			n, _ := unix.Pread(stack, text, 0)
 			if bytes.Contains(text[:max(n, 0)], emptiesCache) && decided.CompareAndSwap(false, true) {
 				last()
