@@ -235,7 +235,7 @@ func (d *Device) recordKnowsAllWrites() bool {
 	if !d.recorded() {
 		return true
 	}
-	rules := &d.ledger.rules
+	rules := &d.record.rules
 	fences := func(p *PeerDevice) bool { return p.conn.net.Fencing != FPDontCare }
 	mayHaveEnded := d.anyMember(fences) && rules.Newest().Primaries()&^d.memberSet()&^d.c.self() != 0
 	return rules.HasMajority(d.memberSet()) && (!mayHaveEnded || d.upToDatePeer() != nil || d.c.resuming)

@@ -92,7 +92,7 @@ func (d *Device) leaveUnusedGeneration() {
 	if d.disk != state.Inconsistent || !d.recorded() {
 		return
 	}
-	switch gen := d.ledger.rules.Newest().Gen; {
+	switch gen := d.record.rules.Newest().Gen; {
 	case d.c.role == state.Primary && d.successor() != 0 && uuid.Same(d.successor(), d.lineage.Current()):
 		d.lineage.Adopt(d.lineage.Exposed(), true)
 	case !d.c.inUse() && d.isRecordedSuccessor(d.lineage.Current(), gen) && d.wholeDisksRestIn(gen):
@@ -117,7 +117,7 @@ func (d *Device) wholeDisksRestIn(gen uint64) (found bool) {
 			}
 		}
 	}
-	return found && d.ledger.rules.HasMajority(d.memberSet()) && !d.anotherMayWrite()
+	return found && d.record.rules.HasMajority(d.memberSet()) && !d.anotherMayWrite()
 }
 
 // choose is for a Primary without a good disk. It picks the best data that a peer has, and announces them. It
@@ -163,7 +163,7 @@ func (d *Device) goBackToRecordedGeneration() {
 	if !d.c.inUse() || !d.recorded() {
 		return
 	}
-	rules := &d.ledger.rules
+	rules := &d.record.rules
 	gen := rules.Newest().Gen
 	next := rules.Successor(gen)
 	if next == 0 {
@@ -190,7 +190,7 @@ func (d *Device) goBackToRecordedGeneration() {
 // refuse its own disk, which may be the only current one (rule 19).
 func (d *Device) returnToConfirmedGeneration() {
 	c := d.c
-	if d.lineage.Unseen() == 0 || !c.inUse() || !d.recorded() || d.ledger.rules.Newest().Gen != plainGen(d.lineage.Unseen()) {
+	if d.lineage.Unseen() == 0 || !c.inUse() || !d.recorded() || d.record.rules.Newest().Gen != plainGen(d.lineage.Unseen()) {
 		return
 	}
 	isNext := d.unseenIsNext() || isDrawnByOther(d.lineage.Unseen(), d.lineage.Exposed(), d.configuredNodes(), c.cfg.NodeID)
@@ -248,7 +248,7 @@ type awaitedVotes struct {
 // awaited. A record may be proposed long after the peers were asked for their standings, for example when a peer
 // with a hanging disk has been dropped.
 func (d *Device) noteAwaitedVotes() *awaitedVotes {
-	a, rules := &d.place.awaited, &d.ledger.rules
+	a, rules := &d.place.awaited, &d.record.rules
 	newest, peers := rules.Newest().Position, rules.Awaited()
 	if newest != a.record || peers&^a.peers != 0 {
 		a.since = d.c.now

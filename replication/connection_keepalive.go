@@ -217,6 +217,6 @@ func (n *Connection) reviewDeadline(end int64, pace session.Pace) int64 {
 // keepsQuorumWithout reports whether all volumes would keep their quorum without some peers.
 func (c *Core) keepsQuorumWithout(lost nodes.Set) bool {
 	return every(c.vols, func(d *Device) bool {
-		return d.quorateAmong(^lost) && (!d.recorded() || d.ledger.rules.HasMajority(d.memberSet()&^lost))
+		return d.quorateAmong(^lost) && (!d.recorded() || d.record.rules.HasMajority(d.memberSet()&^lost))
 	})
 }

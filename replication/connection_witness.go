@@ -144,8 +144,8 @@ func (p *PeerDevice) hearHeldReport() {
 	d, r := p.dev, &p.exchange().reports
 	switch {
 	case r.held == nil || !p.conn.usable():
-	case d.ledger.rules.IsNews(r.held) && d.serversAreTogether():
-		d.ledger.rules.Lose(int(p.conn.peer))
+	case d.record.rules.IsNews(r.held) && d.serversAreTogether():
+		d.record.rules.Lose(int(p.conn.peer))
 	default:
 		p.hearReport(r.held)
 		r.held = nil
@@ -157,7 +157,7 @@ func (d *Device) serversAreTogether() bool {
 	if !d.recorded() {
 		return d.seesAll()
 	}
-	return d.ledger.rules.HasMajority(d.memberSet() &^ d.c.witnesses())
+	return d.record.rules.HasMajority(d.memberSet() &^ d.c.witnesses())
 }
 
 // leasePatience is how long the servers get to grant a lease before the witness is asked too, in nanoseconds. A lease is
@@ -166,7 +166,7 @@ const leasePatience = 100e6
 
 // witnessLeaseDue returns when the witness is asked for the lease that we wait for, or 0.
 func (d *Device) witnessLeaseDue() int64 {
-	if since := d.ledger.rules.AwaitsLeaseSince(); since != 0 && d.c.witnesses() != 0 {
+	if since := d.record.rules.AwaitsLeaseSince(); since != 0 && d.c.witnesses() != 0 {
 		return since + leasePatience
 	}
 	return 0

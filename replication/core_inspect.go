@@ -39,7 +39,7 @@ func (c *Core) CheckIdle() error {
 		if d.local != 0 || d.ublkRequests != 0 || d.lineage.HoldsWrites() {
 			bad("volume %d: %d local, %d upper, writes held: %v", d.vol, d.local, d.ublkRequests, d.lineage.HoldsWrites())
 		}
-		if d.ledger.rules.Storing() || d.ledger.rules.Awaited() != 0 {
+		if d.record.rules.Storing() || d.record.rules.Awaited() != 0 {
 			bad("volume %d: votes are being stored", d.vol)
 		}
 		if !d.store.IsLogIdle() {
@@ -71,7 +71,7 @@ func (c *Core) CheckInvariants() error {
 				return fmt.Errorf("volume %d is %v toward node %d, which its transfers do not fit", d.vol, p.repl, p.conn.peer)
 			}
 		}
-		err := d.ledger.rules.Check()
+		err := d.record.rules.Check()
 		if err == nil && c.isCluster() {
 			err = d.checkClusterRules()
 		}
@@ -90,7 +90,7 @@ func (d *Device) checkClusterRules() error {
 		Leads: pl.leads, DiskIsShown: uuid.Same(d.lineage.Current(), d.lineage.Exposed()), Announcing: pl.awaitsFollowers, Survives: pl.survivorDeadline != 0,
 		Stage: d.lineage.Stage(), HoldsWrites: d.lineage.HoldsWrites(), GenerationDue: d.lineage.IsDue(), HasProposed: d.lineage.Proposed() != 0,
 		Follows: pl.follows, Writers: pl.writers,
-		Quorate: d.quorate && c.countsVotes(), Overtaken: pl.informant.overtaken, Minority: d.ledger.verdict.minority,
+		Quorate: d.quorate && c.countsVotes(), Overtaken: pl.informant.overtaken, Minority: d.record.verdict.minority,
 	}
 	unreached := c.cluster.knownPrimaries &^ c.self()
 	for _, p := range d.peerDevices() {
@@ -152,7 +152,7 @@ func (c *Core) DumpState() string {
 		fmt.Fprintf(&b, "  volume %d: %v, door %d alWait %d hold %v failing %v busy %d\n", d.vol, d.store,
 			d.door.n, d.alWait.n, d.lineage.HoldsWrites(), d.failing, d.active.Len())
 		if d.takesPart() {
-			fmt.Fprintf(&b, "    turn %d %+v: %v\n", d.lineage.Stage(), d.ledger.verdict, d.ledger.rules.ReportTo(int(c.cfg.NodeID)))
+			fmt.Fprintf(&b, "    turn %d %+v: %v\n", d.lineage.Stage(), d.record.verdict, d.record.rules.ReportTo(int(c.cfg.NodeID)))
 		}
 		for _, p := range d.peerDevices() {
 			if p != nil {

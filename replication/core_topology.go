@@ -74,7 +74,7 @@ func (c *Core) delVolume(cmd *Command) {
 			return
 		}
 		idle := func() bool {
-			return !d.busy() && d.sizing.own == nil && !d.ledger.rules.Storing() && !d.hasSightingsToStore() && !d.place.informant.file.isStoring
+			return !d.busy() && d.sizing.own == nil && !d.record.rules.Storing() && !d.hasSightingsToStore() && !d.place.informant.file.isStoring
 		}
 		d.leavePeers(func() {
 			c.when(idle, func() {

@@ -38,18 +38,18 @@ func (d *Device) hasTooFewVoters() bool {
 	if voters >= 3 || !d.c.cfg.Options.Quorum.IsDefault {
 		return false
 	}
-	if !d.ledger.rules.InForce() {
+	if !d.record.rules.InForce() {
 		return true
 	}
 	members, configured := d.memberSet(), d.configuredNodes()
-	isLast := members == 0 && d.ledger.rules.Newest().Voters != d.c.self()
-	return members|d.c.self() == configured && d.ledger.rules.ConfiguredOn(members)&^configured == 0 && !isLast
+	isLast := members == 0 && d.record.rules.Newest().Voters != d.c.self()
+	return members|d.c.self() == configured && d.record.rules.ConfiguredOn(members)&^configured == 0 && !isLast
 }
 
 // awaitsFirstRecord reports whether a peer may have made a first record with our promise, and we have not heard of it.
 // We must not become Primary then: we would go on alone by the pair's rule, while the others had quorum.
 func (d *Device) awaitsFirstRecord() bool {
-	return d.c.cfg.Options.Quorum.IsDefault && d.ledger.rules.IsBeingFounded()
+	return d.c.cfg.Options.Quorum.IsDefault && d.record.rules.IsBeingFounded()
 }
 
 // expectsRecord reports whether an administrator may expect the promise, although no option asks for it.

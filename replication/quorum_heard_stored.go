@@ -41,7 +41,7 @@ func (d *Device) recallGeneration(file []byte) {
 		d.traceRecord(state.CauseNone, "the stored generation is ignored, because "+err.Error())
 	}
 	w.file.stable = stored
-	if !d.ledger.rules.InForce() {
+	if !d.record.rules.InForce() {
 		w.Newest = stored
 	}
 }

@@ -121,7 +121,7 @@ func (c *Core) strangers() (set nodes.Set) {
 		return 0
 	}
 	for _, d := range c.vols {
-		set |= (c.cluster.lastReach | d.ledger.rules.KnownToPeers()) &^ d.configuredNodes()
+		set |= (c.cluster.lastReach | d.record.rules.KnownToPeers()) &^ d.configuredNodes()
 	}
 	return set
 }

@@ -38,8 +38,8 @@ func (c *Core) countQuorum() {
 		had := d.quorate
 		d.reviewExcuses()
 		d.place.informant.overtaken = d.overtaken()
-		d.ledger.verdict = d.recordVerdict()
-		barred := d.place.informant.overtaken || d.ledger.verdict.minority || d.ledger.verdict.replaced
+		d.record.verdict = d.recordVerdict()
+		barred := d.place.informant.overtaken || d.record.verdict.minority || d.record.verdict.replaced
 		d.quorate = !c.countsVotes() || !barred && d.quorateAmong(^nodes.Set(0))
 		d.noteCopiesWithQuorum()
 		d.noteNeededPeers()
@@ -108,7 +108,7 @@ func (d *Device) quorateBy(votes []quorum.Vote) bool {
 	if d.copiesWithQuorum != 0 && d.recorded() && quorum.Copies(votes) >= d.copiesWithQuorum {
 		conf.Redundancy = quorum.Off
 	}
-	record := &d.ledger.verdict
+	record := &d.record.verdict
 	return quorum.Have(conf, votes, d.keepsQuorumInTie() || record.breaksTie && !record.tieWaits && quorum.TieHasCopies(conf, votes))
 }
 
@@ -181,7 +181,7 @@ func (p *PeerDevice) hasNoVote() bool {
 // Unlike what we have heard of the peer's quorum, that knowledge outlasts a restart.
 func (p *PeerDevice) isNoVoter() bool {
 	d := p.dev
-	return d.recorded() && !d.ledger.rules.Newest().Voters.Has(int(p.conn.peer))
+	return d.recorded() && !d.record.rules.Newest().Voters.Has(int(p.conn.peer))
 }
 
 // excuseAbsentPeers takes all disks that are away for Outdated, as DRBD does for primary --force.

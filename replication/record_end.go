@@ -19,7 +19,7 @@ var endTexts = map[record.Reason]string{
 
 // endRecordIfDue ends the record if rule 15 has a reason for that.
 func (d *Device) endRecordIfDue() {
-	l := &d.ledger
+	l := &d.record
 	if !l.rules.InForce() {
 		return
 	}
@@ -69,8 +69,8 @@ func (d *Device) endRecord(why string) { d.endRecordFor(state.CauseRecordEnded, 
 func (d *Device) endRecordByForce() { d.endRecordFor(state.CauseRecordForced, "primary --force") }
 
 func (d *Device) endRecordFor(cause state.Cause, why string) {
-	if d.ledger.rules.InForce() {
-		d.ledger.rules.End()
+	if d.record.rules.InForce() {
+		d.record.rules.End()
 		d.noteEndOfRecord(cause, "the record has ended: "+why)
 	}
 }
@@ -85,14 +85,14 @@ func (d *Device) noteEndOfRecord(cause state.Cause, text string) {
 // of its voters gone. A configured peer is not gone, even if our options give it no vote.
 func (d *Device) endRecordOfForgottenVoters() {
 	facts := d.recordFacts()
-	if d.recorded() && !d.ledger.rules.CouldCount(facts.Mesh|facts.Disks, facts.Members) {
+	if d.recorded() && !d.record.rules.CouldCount(facts.Mesh|facts.Disks, facts.Members) {
 		d.endRecord("forget-peer has removed too many of its voters")
 	}
 }
 
 // hasLostTooManyVotes reports whether the record would lack a majority even if all its voters were connected.
 func (d *Device) hasLostTooManyVotes() bool {
-	return d.recorded() && !d.ledger.rules.CouldCount(^nodes.Set(0), d.memberSet())
+	return d.recorded() && !d.record.rules.CouldCount(^nodes.Set(0), d.memberSet())
 }
 
 // endRecordsOfLostVotes carries out primary --force on a node that is Primary already, and has no quorum because too
@@ -133,7 +133,7 @@ func (d *Device) fencingGivesQuorum() bool {
 func (d *Device) disksDecide() bool {
 	var unknown nodes.Set
 	if d.recorded() {
-		unknown = d.ledger.rules.ConfiguredOn(d.memberSet()) &^ d.configuredNodes()
+		unknown = d.record.rules.ConfiguredOn(d.memberSet()) &^ d.configuredNodes()
 	}
 	return unknown == 0 && d.seesAll() && (d.attached() || d.client)
 }
@@ -143,7 +143,7 @@ func (d *Device) disksDecide() bool {
 func (d *Device) anotherMayWrite() bool {
 	c := d.c
 	hasWriter := func(p *PeerDevice) bool { return p.peerStanding().Writers&^c.self() != 0 }
-	return c.cluster.knownPrimaries&^c.self() != 0 || c.cluster.primaryLost || d.ledger.rules.PeerServes() || d.anyMember(hasWriter)
+	return c.cluster.knownPrimaries&^c.self() != 0 || c.cluster.primaryLost || d.record.rules.PeerServes() || d.anyMember(hasWriter)
 }
 
 // someDiskIsCurrent reports whether our disk or a peer's has the data that the record names, even if it is Outdated.

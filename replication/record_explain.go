@@ -21,7 +21,7 @@ func (d *Device) whyNoRecord() string {
 	if why := d.recordObstacle(); why != "" {
 		return why
 	}
-	switch h := d.ledger.rules.Hindrances(d.configuredNodes(), d.memberSet()); {
+	switch h := d.record.rules.Hindrances(d.configuredNodes(), d.memberSet()); {
 	case bits.OnesCount64(uint64(d.c.cluster.knownPrimaries)) > 1:
 		return "two nodes are Primary"
 	case h.Unstored != 0:
@@ -39,7 +39,7 @@ func (d *Device) whyNoRecord() string {
 // traceLostVote says once in the log that this node has lost its vote. A missing file looks like that of a node which
 // has never voted, so the loss shows only when a peer reports a record that knows us under another identity.
 func (d *Device) traceLostVote() {
-	l := &d.ledger
+	l := &d.record
 	isLost := l.rules.Lost(0) != 0
 	if isLost && !l.tracedLostVote {
 		d.c.out.Trace = append(d.c.out.Trace, Transition{Kind: StVoteLost, Vol: int(d.vol), Conn: -1,
@@ -69,7 +69,7 @@ func (c *Core) explainRefusal(rv state.RV) string {
 }
 
 func (d *Device) explainRefusal(rv state.RV) string {
-	primary := d.c.nameOf(uint8(d.ledger.rules.Newest().Primary))
+	primary := d.c.nameOf(uint8(d.record.rules.Newest().Primary))
 	switch v := d.recordVerdict(); {
 	case v.replaced && d.isLeftBehind():
 		return fmt.Sprintf("The other Primary, %s, has gone on without this one. Run 'secondary --force' here.", primary)
@@ -94,7 +94,7 @@ func (d *Device) explainOldDisks() string {
 	case d.knowsOfUnconfiguredDisk():
 		return fmt.Sprintf("No disk in reach has all writes to volume %d. The disk that has them is on a node that is not configured here. "+
 			"Add that node again. 'primary --force' would lose every write since this disk was left out.", d.vol)
-	case d.someDiskIsCurrent() && d.ledger.verdict.minority:
+	case d.someDiskIsCurrent() && d.record.verdict.minority:
 		return d.explainMinority()
 	case d.someDiskIsCurrent():
 		return fmt.Sprintf("The disks of volume %d are Outdated, and nothing shows that they have all writes. Connect the other nodes. "+
@@ -107,7 +107,7 @@ func (d *Device) explainOldDisks() string {
 
 // explainMinority explains a refusal for want of votes.
 func (d *Device) explainMinority() string {
-	rules := &d.ledger.rules
+	rules := &d.record.rules
 	voters := rules.Newest().Voters
 	needs := fmt.Sprintf("Volume %d needs most of the votes of %s", d.vol, d.c.namesOf(voters))
 	has := fmt.Sprintf("%s, and has only those of %s.", needs, d.c.namesOf(rules.Present(d.memberSet())))
@@ -141,7 +141,7 @@ func (c *Core) explainLackOfRoom() string {
 		case d.takesPart() && !d.recorded():
 			return fmt.Sprintf("Volume %d has no record yet, and a record cannot be made beside two Primaries. Connect all nodes, and try again.", d.vol) + forcing
 		case d.recorded():
-			primaries |= d.ledger.rules.Newest().Primaries()
+			primaries |= d.record.rules.Newest().Primaries()
 		}
 	}
 	return fmt.Sprintf("The Primaries are %s, and a record names two at most. Demote one of them.", c.namesOf(primaries)) + forcing

@@ -19,7 +19,7 @@ type FormerPeers struct {
 
 func (d *Device) formerPeers() FormerPeers {
 	return FormerPeers{Nodes: uint32(nodes.Of(d.unconfigured()...)),
-		Dispensable: d.recorded() && d.ledger.rules.CouldCount(d.configuredNodes(), d.memberSet())}
+		Dispensable: d.recorded() && d.record.rules.CouldCount(d.configuredNodes(), d.memberSet())}
 }
 
 // dismissedVoters returns the voters that neither we nor any connected peer have in the configuration. A node
@@ -29,5 +29,5 @@ func (d *Device) dismissedVoters(f *record.Facts) nodes.Set {
 	if d.attached() {
 		return 0
 	}
-	return d.ledger.rules.Newest().Voters &^ (f.Mesh | d.ledger.rules.ConfiguredOn(f.Members))
+	return d.record.rules.Newest().Voters &^ (f.Mesh | d.record.rules.ConfiguredOn(f.Members))
 }

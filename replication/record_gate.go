@@ -50,15 +50,15 @@ func (d *Device) recordVerdict() recordVerdict {
 	if !d.recorded() {
 		return recordVerdict{}
 	}
-	rules := &d.ledger.rules
+	rules := &d.record.rules
 	return recordVerdict{minority: !rules.HasMajority(d.memberSet()) || d.stepsAside(), replaced: d.wasReplaced(),
-		breaksTie: d.reachesCurrentData(), tieWaits: d.c.role == state.Primary && d.c.now < d.ledger.tieWaitsUntil}
+		breaksTie: d.reachesCurrentData(), tieWaits: d.c.role == state.Primary && d.c.now < d.record.tieWaitsUntil}
 }
 
 // stepsAside reports whether this node could not win a term, because it cannot store its own promise. It then says that
 // it has no quorum, so that nobody waits for it (rule 41). A Primary that has its term goes on with the votes of others.
 func (d *Device) stepsAside() bool {
-	l := &d.ledger
+	l := &d.record
 	return !l.rules.Elected() && (l.rules.Broken() || l.rules.Storing() && d.c.now >= l.storingSince+voteStorePatience)
 }
 
@@ -67,7 +67,7 @@ func (d *Device) unstoredVotes() nodes.Set {
 	if !d.recorded() {
 		return 0
 	}
-	return d.ledger.rules.Unstored(d.memberSet()) | d.c.self().If(d.stepsAside())
+	return d.record.rules.Unstored(d.memberSet()) | d.c.self().If(d.stepsAside())
 }
 
 // lostVotes returns the connected voters, this node included, that have lost their vote and are not admitted again yet.
@@ -75,7 +75,7 @@ func (d *Device) lostVotes() nodes.Set {
 	if !d.recorded() {
 		return 0
 	}
-	return d.ledger.rules.Lost(d.memberSet())
+	return d.record.rules.Lost(d.memberSet())
 }
 
 // disksPatience is how long a Primary without quorum waits for the disks after it has reached a tie-breaker, in ns.
@@ -89,19 +89,19 @@ func (d *Device) awaitDisksBesideTieBreaker() {
 	if c.role != state.Primary || c.resuming || d.quorate || !d.recorded() {
 		return
 	}
-	d.ledger.tieWaitsUntil = c.now + disksPatience
-	c.whenOrAt(d.ledger.tieWaitsUntil, func() bool { return false }, c.markRulesDue)
+	d.record.tieWaitsUntil = c.now + disksPatience
+	c.whenOrAt(d.record.tieWaitsUntil, func() bool { return false }, c.markRulesDue)
 }
 
 // wasReplaced reports whether we are Primary, and the record names another node that was promoted later. A
 // volume that has just been added may have the record of an earlier volume with its number.
 func (d *Device) wasReplaced() bool {
-	return d.c.inUse() && d.ledger.rules.Replaced() && !d.ledger.added
+	return d.c.inUse() && d.record.rules.Replaced() && !d.record.added
 }
 
 // isCurrent reports whether the record allows a Primary to use data of the given generation (rule 7).
 func (d *Device) isCurrent(gen uint64) bool {
-	rules := &d.ledger.rules
+	rules := &d.record.rules
 	if !d.recorded() || rules.IsCurrent(plainGen(gen), false) {
 		return true
 	}
@@ -122,13 +122,13 @@ func (p *PeerDevice) hasCurrentData() bool {
 // isRecordedSuccessor reports whether the record names gen as the generation after parent (rule 5). It may
 // have been drawn by an earlier Primary than the one that begins it.
 func (d *Device) isRecordedSuccessor(gen, parent uint64) bool {
-	r := d.ledger.rules.Newest()
+	r := d.record.rules.Newest()
 	return d.recorded() && r.Next != 0 && r.Next == plainGen(gen) && r.Gen == plainGen(parent)
 }
 
 // successor returns the generation that the record allows us to begin now, or 0.
 func (d *Device) successor() uint64 {
-	gen := d.ledger.rules.Successor(plainGen(d.lineage.Exposed()))
+	gen := d.record.rules.Successor(plainGen(d.lineage.Exposed()))
 	if gen != 0 && !isDrawnByOther(gen, d.lineage.Exposed(), d.leaders(), d.c.cfg.NodeID) {
 		return gen | 1
 	}
@@ -142,7 +142,7 @@ func (d *Device) awaitsSuccessor() bool {
 
 // awaitsConfirmation reports whether a new generation has to wait until a record names it (rule 6).
 func (d *Device) awaitsConfirmation() bool {
-	return d.recorded() && d.place.leads && d.mayGoOnAlone() && !d.ledger.rules.Confirms(plainGen(d.lineage.Exposed()))
+	return d.recorded() && d.place.leads && d.mayGoOnAlone() && !d.record.rules.Confirms(plainGen(d.lineage.Exposed()))
 }
 
 // finishInterruptedGeneration takes a Primary's good disk to the record's Next, if a connecting peer is there already.
@@ -154,7 +154,7 @@ func (p *PeerDevice) finishInterruptedGeneration() {
 		return
 	}
 	gen, next := d.lineage.Current(), said.Current|1
-	if !d.isRecordedSuccessor(next, gen) || isDrawnByOther(next, gen, d.ledger.rules.Newest().Primaries(), c.cfg.NodeID) {
+	if !d.isRecordedSuccessor(next, gen) || isDrawnByOther(next, gen, d.record.rules.Newest().Primaries(), c.cfg.NodeID) {
 		return
 	}
 	d.lineage.SuccessorRecorded()
@@ -175,7 +175,7 @@ func (d *Device) hasDataToServe() bool {
 	if !d.recorded() {
 		return d.place.leads && d.quorate
 	}
-	return d.place.leads && d.ledger.rules.Elected() && d.isCurrent(d.lineage.Exposed())
+	return d.place.leads && d.record.rules.Elected() && d.isCurrent(d.lineage.Exposed())
 }
 
 // switchToCurrentData gives up an old disk that was attached to a new volume of a Primary, if a connecting peer has
@@ -183,7 +183,7 @@ func (d *Device) hasDataToServe() bool {
 // whether it has done so.
 func (p *PeerDevice) switchToCurrentData() bool {
 	d, theirs := p.dev, p.peerStanding()
-	if !d.ledger.unserved || d.disk < state.Inconsistent || d.isCurrent(d.lineage.Exposed()) || !p.isPastExposed() {
+	if !d.record.unserved || d.disk < state.Inconsistent || d.isCurrent(d.lineage.Exposed()) || !p.isPastExposed() {
 		return false
 	}
 	if !theirs.Whole() || !d.isCurrent(theirs.Gen) || d.c.isReplaced() {
@@ -213,7 +213,7 @@ func (d *Device) takeUpSuccessor() {
 // disk for quorum-minimum-redundancy, so each would wait for the other.
 func (d *Device) needsDiskInSuccessor() bool {
 	c := d.c
-	if d.quorate || c.role != state.Primary || c.cfg.Options.Quorum.Redundancy == 0 || d.wasReplaced() || d.ledger.verdict.minority {
+	if d.quorate || c.role != state.Primary || c.cfg.Options.Quorum.Redundancy == 0 || d.wasReplaced() || d.record.verdict.minority {
 		return false
 	}
 	hasNext := func(p *PeerDevice) bool { return d.isRecordedSuccessor(p.peerStanding().Gen, d.lineage.Exposed()) }
@@ -223,7 +223,7 @@ func (d *Device) needsDiskInSuccessor() bool {
 // consultRecord renews the lease for a read if that is due, and reports whether a request of a Primary has to wait for the
 // volume's record or for a lease. A request that is going to fail for want of quorum or data does not wait.
 func (d *Device) consultRecord(r *Request) (waits bool) {
-	c, l := d.c, &d.ledger
+	c, l := d.c, &d.record
 	if r.op == OpRead {
 		if l.rules.RenewLease(c.now) {
 			c.markRulesDue()
@@ -241,7 +241,7 @@ func (d *Device) consultRecord(r *Request) (waits bool) {
 // renewLeases lets an idle Primary learn whether a majority still follows it.
 func (c *Core) renewLeases(cmd *Command) {
 	for _, d := range c.vols {
-		if c.role == state.Primary && d.recorded() && d.ledger.rules.RenewLease(c.now) {
+		if c.role == state.Primary && d.recorded() && d.record.rules.RenewLease(c.now) {
 			d.pingMembers(0)
 		}
 	}
@@ -259,14 +259,14 @@ func (d *Device) pingMembers(spared nodes.Set) {
 
 // afterVotesAreStored calls then when no volume has a vote left to store.
 func (c *Core) afterVotesAreStored(then func()) {
-	storing := func(d *Device) bool { return d.ledger.rules.Storing() }
+	storing := func(d *Device) bool { return d.record.rules.Storing() }
 	c.whenOrAt(c.now+voteStorePatience, func() bool { return !c.cluster.rulesDue && !slices.ContainsFunc(c.vols, storing) }, then)
 }
 
 // spareVoters returns the voters that the next records are to drop: those that have been forgotten, and those that a
 // Primary must be able to do without.
 func (d *Device) spareVoters(f *record.Facts) nodes.Set {
-	voters := d.ledger.rules.Newest().Voters
+	voters := d.record.rules.Newest().Voters
 	forgotten := voters&^(f.Disks|f.TieBreakers) | d.dismissedVoters(f)
 	partsByCommand := f.Wish == record.Tend && d.isCurrent(d.lineage.Current()) && d.anyMember(func(p *PeerDevice) bool { return p.conn.link.leaves > 0 })
 	if f.Wish != record.Stay && !partsByCommand {
@@ -320,7 +320,7 @@ func (n *Connection) prepareLeave(w twopc.Request, then func()) {
 	c.markRulesDue()
 	busy := func(d *Device) bool {
 		facts := d.recordFacts()
-		return d.recorded() && d.quorate && !d.ledger.rules.Settled(&facts)
+		return d.recorded() && d.quorate && !d.record.rules.Settled(&facts)
 	}
 	ready := func() bool { return gone() || c.role != role || !slices.ContainsFunc(c.vols, busy) }
 	c.soon(c.now+voteStorePatience, ready, func() {
@@ -339,7 +339,7 @@ func (n *Connection) prepareLeave(w twopc.Request, then func()) {
 // So we neither agree to a promotion nor wait for our own (rule 28).
 func (c *Core) joiningPrimary() *Connection {
 	for _, n := range c.connections() {
-		follows := func(d *Device) bool { return d.recorded() && d.ledger.rules.Follows(int(n.peer)) }
+		follows := func(d *Device) bool { return d.recorded() && d.record.rules.Follows(int(n.peer)) }
 		if n != nil && n.isJoining() && slices.ContainsFunc(c.vols, follows) {
 			return n
 		}
@@ -356,7 +356,7 @@ func (c *Core) elect(then func()) {
 	}
 	c.electing++
 	c.markRulesDue()
-	waits := func(d *Device) bool { return d.recorded() && !d.ledger.rules.Leads(d.memberSet()) }
+	waits := func(d *Device) bool { return d.recorded() && !d.record.rules.Leads(d.memberSet()) }
 	isDecided := func() bool { return c.noQuorum || c.joiningPrimary() != nil || !slices.ContainsFunc(c.vols, waits) }
 	c.soon(c.now+voteStorePatience, isDecided, func() {
 		c.when(c.orphansDone, func() {
@@ -371,7 +371,7 @@ func (c *Core) elect(then func()) {
 // it.
 func (c *Core) judgeElection(m *promotion) state.RV {
 	for _, d := range c.vols {
-		elected := d.quorate && d.ledger.rules.Leads(d.memberSet())
+		elected := d.quorate && d.record.rules.Leads(d.memberSet())
 		switch {
 		case d.awaitsFirstRecord():
 			return state.SSInTransientState

@@ -23,7 +23,7 @@ func (d *Device) confirmRead(r *Request) bool {
 	if !d.recorded() {
 		return true
 	}
-	q := &d.ledger.inquiry
+	q := &d.record.inquiry
 	if r.question == 0 {
 		r.question = q.asked + 1
 	}
@@ -37,14 +37,14 @@ func (d *Device) confirmRead(r *Request) bool {
 }
 
 func (d *Device) askForReaders() {
-	d.ledger.inquiry.peers = d.memberSet()
+	d.record.inquiry.peers = d.memberSet()
 	d.askMembers()
 }
 
 // collectAnswersForReaders ends the question that is under way when a majority has answered it. A peer that has joined
 // since may have reported before the reads arrived, so the question is then asked again.
 func (d *Device) collectAnswersForReaders() {
-	q := &d.ledger.inquiry
+	q := &d.record.inquiry
 	if q.answered == q.asked {
 		return
 	}
@@ -53,7 +53,7 @@ func (d *Device) collectAnswersForReaders() {
 		answered |= p.conn.node().If(!p.silent())
 	}
 	switch {
-	case d.ledger.rules.HasMajority(answered & q.peers):
+	case d.record.rules.HasMajority(answered & q.peers):
 		q.answered = q.asked
 	case d.memberSet()&^q.peers != 0:
 		d.askForReaders()

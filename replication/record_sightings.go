@@ -68,7 +68,7 @@ func (d *Device) recallSightings(file []byte) {
 		return
 	}
 	d.seen.disks, d.seen.isActive = s.disks, len(file) > 0
-	d.ledger.rules.Recall(&s.counters)
+	d.record.rules.Recall(&s.counters)
 }
 
 // needsTimer is a quick test for the path of a write. written is Device.written.
@@ -148,7 +148,7 @@ func (d *Device) tick() {
 			k.ownDisk = ownDiskIntact
 		}
 	}
-	if d.takesPart() && d.ledger.rules.InForce() {
+	if d.takesPart() && d.record.rules.InForce() {
 		k.countsUp = true
 		d.storeSightingsAt(now)
 		d.c.markRulesDue()
@@ -177,7 +177,7 @@ func (d *Device) storeSightingsAt(at int64) {
 
 func (d *Device) storeSightings() {
 	k := &d.seen
-	s := storedSightings{d.ledger.rules.Counters(k.countsUp), k.disks}
+	s := storedSightings{d.record.rules.Counters(k.countsUp), k.disks}
 	if !k.countsUp {
 		k.mayStoreAt = d.c.now + tickInterval
 	}
@@ -191,7 +191,7 @@ func (d *Device) sightingsStored(ok bool) {
 	if k := &d.seen; k.isStoring {
 		k.isStoring = false
 		if ok {
-			d.ledger.rules.CounterStored(k.storing)
+			d.record.rules.CounterStored(k.storing)
 		}
 	}
 }

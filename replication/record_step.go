@@ -16,8 +16,8 @@ import (
 // This file runs the rules of package record for a volume. It gives them the facts, and carries their
 // reports to the peers and their votes to the shell. record_gate.go has what the rules allow and forbid.
 
-// ledger is the state that a volume keeps in order to agree on its record with the other nodes.
-type ledger struct {
+// recordState is the state that a volume keeps in order to agree on its record with the other nodes.
+type recordState struct {
 	rules  record.Node
 	ending record.Ending
 
@@ -65,19 +65,19 @@ func (d *Device) startLedger(stored []byte) {
 			d.traceRecord(state.CauseNone, "the stored vote is ignored, because "+err.Error())
 		}
 	}
-	d.ledger.rules = record.Start(int(c.cfg.NodeID), vote, c.rng^uint64(d.vol)<<8^uint64(c.nextMark), c.now)
-	d.ledger.added = c.role == state.Primary
-	d.ledger.unserved = d.ledger.added && d.takesPart()
+	d.record.rules = record.Start(int(c.cfg.NodeID), vote, c.rng^uint64(d.vol)<<8^uint64(c.nextMark), c.now)
+	d.record.added = c.role == state.Primary
+	d.record.unserved = d.record.added && d.takesPart()
 }
 
 func (d *Device) traceRecord(cause state.Cause, why string) {
-	d.c.out.Trace = append(d.c.out.Trace, Transition{Kind: StRecord, Vol: int(d.vol), Conn: -1, From: uint8(d.ledger.traced), To: uint8(d.promise()), Cause: cause, Why: why})
-	d.ledger.traced = d.promise()
+	d.c.out.Trace = append(d.c.out.Trace, Transition{Kind: StRecord, Vol: int(d.vol), Conn: -1, From: uint8(d.record.traced), To: uint8(d.promise()), Cause: cause, Why: why})
+	d.record.traced = d.promise()
 }
 
 // recorded reports whether the volume has a record, and so goes by its rules.
 func (d *Device) recorded() bool {
-	return d.ledger.rules.InForce() && d.c.countsMajority()
+	return d.record.rules.InForce() && d.c.countsMajority()
 }
 
 // recordObstacle says why the volume can have no record, or returns "" if it can have one.
@@ -108,7 +108,7 @@ func (d *Device) recordObstacle() string {
 // takesPart reports whether the volume has anything to do with records. A volume whose removal has been answered
 // stores no more votes, because the shell may have read the last one for the next volume with that number.
 func (d *Device) takesPart() bool {
-	return !d.removed && d.c.cfg.KeepsVotes && (d.c.wantsRecord() || d.ledger.rules.HasNews())
+	return !d.removed && d.c.cfg.KeepsVotes && (d.c.wantsRecord() || d.record.rules.HasNews())
 }
 
 // memberSet returns the peers that the volume replicates with.
@@ -146,7 +146,7 @@ func (d *Device) diskFacts() record.DiskFacts {
 	if !d.attached() {
 		return record.DiskFacts{}
 	}
-	rules := &d.ledger.rules
+	rules := &d.record.rules
 	_, gen, excused := d.store.LastStored()
 	f := record.DiskFacts{Gen: plainGen(gen), Alike: d.c.self(), Apart: excused, IsDoubted: d.doubtsDisk(),
 		Unconfigured: nodes.Of(d.unconfigured()...)}
@@ -189,7 +189,7 @@ func (d *Device) recordFacts() record.Facts {
 		}
 	}
 	if d.recorded() {
-		unknown := d.ledger.rules.Newest().Voters &^ f.Mesh
+		unknown := d.record.rules.Newest().Voters &^ f.Mesh
 		if d.attached() { // Only the meta data say whether a node that is not configured has been forgotten.
 			unknown &= nodes.Of(d.unconfigured()...)
 		}
@@ -219,7 +219,7 @@ func (d *Device) allDisksAreEqual() bool {
 
 func (d *Device) recordWish() record.Wish {
 	switch c := d.c; {
-	case d.ledger.added && d.ledger.rules.Replaced() && !c.isReplaced():
+	case d.record.added && d.record.rules.Replaced() && !c.isReplaced():
 		return record.Rise // The record is older than the volume on this node, so we stand for election.
 	case c.inUse():
 		return record.Stay
@@ -234,7 +234,7 @@ func (d *Device) recordWish() record.Wish {
 // stepRecord runs the rules of package record until nothing changes. It then has our vote stored if that is due,
 // and applies the outcome to the volume's quorum, writes and connections.
 func (d *Device) stepRecord() {
-	c, l := d.c, &d.ledger
+	c, l := d.c, &d.record
 	if !d.takesPart() {
 		l.unserved = false
 		return
@@ -288,7 +288,7 @@ func (d *Device) stepRecord() {
 
 // forgetLostReports makes the record's rules forget the reports that came over connections which have ended.
 func (d *Device) forgetLostReports() {
-	lost := d.ledger.rules.Heard()
+	lost := d.record.rules.Heard()
 	for _, p := range d.peerDevices() {
 		if p != nil && p.conn.usable() && p.exchange().reports.received != 0 {
 			lost &^= p.conn.node()
@@ -296,7 +296,7 @@ func (d *Device) forgetLostReports() {
 	}
 	for node := range MaxPeers + 1 {
 		if lost.Has(node) {
-			d.ledger.rules.Lose(node)
+			d.record.rules.Lose(node)
 		}
 	}
 }
@@ -307,11 +307,11 @@ func (d *Device) recordTimer() int64 {
 		return 0
 	}
 	d.c.wake(d.hangTimer())
-	at := minNonZero(d.ledger.rules.NextTimer(), d.owedWritesDue())
-	if l := &d.ledger; l.rules.Storing() && !l.verdict.minority && !l.rules.Elected() && d.recorded() {
+	at := minNonZero(d.record.rules.NextTimer(), d.owedWritesDue())
+	if l := &d.record; l.rules.Storing() && !l.verdict.minority && !l.rules.Elected() && d.recorded() {
 		at = minNonZero(at, l.storingSince+voteStorePatience)
 	}
-	if !d.ledger.asksWitness {
+	if !d.record.asksWitness {
 		at = minNonZero(at, d.witnessLeaseDue())
 	}
 	if at != 0 && at <= d.c.now {
@@ -329,9 +329,9 @@ func (c *Core) voteStored(cmd *Command) {
 		d.rememberedIsStored(!cmd.Unstored)
 	case cmd.Of == OfSightings:
 		d.sightingsStored(!cmd.Unstored)
-	case d.ledger.rules.Storing():
-		d.ledger.rules.Stored(!cmd.Unstored, c.now)
-		if d.ledger.rules.HasUncountedVote() {
+	case d.record.rules.Storing():
+		d.record.rules.Stored(!cmd.Unstored, c.now)
+		if d.record.rules.HasUncountedVote() {
 			d.tickSoon(firstTickAfter)
 		}
 	}
@@ -347,9 +347,9 @@ func (p *PeerDevice) sendReport(stream wire.Stream) {
 	if !d.takesPart() || !p.conn.keepsRecords() || stream == wire.Control && !r.sends {
 		return
 	}
-	report := d.ledger.rules.ReportTo(int(p.conn.peer))
+	report := d.record.rules.ReportTo(int(p.conn.peer))
 	report.Ticks = d.seen.ticks
-	if p.conn.net.Witness && !d.ledger.asksWitness {
+	if p.conn.net.Witness && !d.record.asksWitness {
 		report.Ask = 0
 	}
 	if stream == wire.Control && !p.isWorthTelling(report) {
@@ -407,9 +407,9 @@ func (c *Core) onVote(n *Connection, p *PeerDevice, ev *Event) error {
 // hearReport gives a peer's report to the rules.
 func (p *PeerDevice) hearReport(report *record.Report) {
 	d, n, r := p.dev, p.conn, &p.exchange().reports
-	seen := d.ledger.rules.Seen(int(n.peer))
-	d.ledger.rules.Hear(int(n.peer), report)
-	if d.ledger.rules.Seen(int(n.peer)) != seen {
+	seen := d.record.rules.Seen(int(n.peer))
+	d.record.rules.Hear(int(n.peer), report)
+	if d.record.rules.Seen(int(n.peer)) != seen {
 		d.storeSightingsAt(d.c.now + gatherTime)
 	}
 	if report.Ticks != r.ticks {

@@ -30,13 +30,13 @@ func (c *Core) optionsAllowTwoPrimaries() bool {
 
 // recordsName reports whether each record names all of the given nodes as Primaries.
 func (c *Core) recordsName(primaries nodes.Set) bool {
-	return every(c.vols, func(d *Device) bool { return !d.recorded() || primaries&^d.ledger.rules.Newest().Primaries() == 0 })
+	return every(c.vols, func(d *Device) bool { return !d.recorded() || primaries&^d.record.rules.Newest().Primaries() == 0 })
 }
 
 // recordsAdmitUsBeside reports whether others is one node, which each record has as a Primary that goes on.
 func (c *Core) recordsAdmitUsBeside(others nodes.Set) bool {
 	isOne := bits.OnesCount64(uint64(others)) == 1
-	return every(c.vols, func(d *Device) bool { return !d.recorded() || isOne && d.ledger.rules.Hosts() == others })
+	return every(c.vols, func(d *Device) bool { return !d.recorded() || isOne && d.record.rules.Hosts() == others })
 }
 
 // isReplaced reports whether we are a Primary that some volume has gone on without.
@@ -55,7 +55,7 @@ func (p *PeerDevice) hasOtherPrimary() bool { return p.peerStanding().Writers&^p
 
 // isLeftBehind reports whether we were one of two Primaries, and the other has gone on without us.
 func (d *Device) isLeftBehind() bool {
-	r := d.ledger.rules.Newest()
+	r := d.record.rules.Newest()
 	return r.Pairing == record.Apart && r.Second == d.c.cfg.NodeID && d.recordVerdict().replaced
 }
 
@@ -63,7 +63,7 @@ func (d *Device) isLeftBehind() bool {
 // nodes then treat our last writes like the writes of a Primary that has died. If we have just been left behind, we end
 // all connections, because the other Primary may be waiting for their end before it chooses its data.
 func (d *Device) leaveOtherPrimarysNodes() {
-	l := &d.ledger
+	l := &d.record
 	isNews := !l.leftBehind && d.isLeftBehind()
 	l.leftBehind = d.isLeftBehind()
 	for p := range d.members() {
@@ -79,8 +79,8 @@ const blockingPatience = 5e9
 // blockedPartner returns the other Primary if it has quorum, and waits for a generation that we have drawn and cannot
 // begin for want of a majority. Otherwise it returns nil.
 func (d *Device) blockedPartner() *PeerDevice {
-	r := d.ledger.rules.Newest()
-	if !d.ledger.verdict.minority || !d.place.leads || r.Next == 0 || !uuid9.IsChild(r.Next, d.lineage.Exposed(), int(d.c.cfg.NodeID)) {
+	r := d.record.rules.Newest()
+	if !d.record.verdict.minority || !d.place.leads || r.Next == 0 || !uuid9.IsChild(r.Next, d.lineage.Exposed(), int(d.c.cfg.NodeID)) {
 		return nil
 	}
 	for p := range d.members() {
@@ -94,7 +94,7 @@ func (d *Device) blockedPartner() *PeerDevice {
 // leaveBlockedPartner ends the connection to the Primary that blockedPartner returns, after blockingPatience. That
 // Primary then goes on without us (rule 30), and may itself begin the generation that it was waiting for.
 func (d *Device) leaveBlockedPartner() {
-	c, l := d.c, &d.ledger
+	c, l := d.c, &d.record
 	switch p := d.blockedPartner(); {
 	case p == nil:
 		l.blocksUntil = 0
@@ -109,7 +109,7 @@ func (d *Device) leaveBlockedPartner() {
 // recordAllowsWrite reports whether the Primary may begin a write now.
 func (d *Device) recordAllowsWrite() bool {
 	receivers := d.memberSet() &^ d.c.witnesses() // A witness acknowledges no write, so none waits for its loyalty (rule 8).
-	return !d.anyMember((*PeerDevice).owesPartnersWrites) && d.ledger.rules.MayWrite(plainGen(d.lineage.Exposed()), receivers)
+	return !d.anyMember((*PeerDevice).owesPartnersWrites) && d.record.rules.MayWrite(plainGen(d.lineage.Exposed()), receivers)
 }
 
 // owesPartnersWrites reports whether we have gone on without our partner, and the peer has yet to finish that partner's
@@ -117,13 +117,13 @@ func (d *Device) recordAllowsWrite() bool {
 // Outdated gets none of our writes, and is left behind like one that is not connected.
 func (p *PeerDevice) owesPartnersWrites() bool {
 	getsOurWrites := p.disk != state.Consistent && p.disk != state.Outdated
-	return p.dev.ledger.rules.Newest().Pairing == record.Apart && getsOurWrites && p.servesAnother()
+	return p.dev.record.rules.Newest().Pairing == record.Apart && getsOurWrites && p.servesAnother()
 }
 
 // dropPeersOwingWrites ends the connection to each peer that has owed the partner's writes for longer than timeout times
 // ko-count. A hanging disk would otherwise hold up this Primary without a limit, because none of our requests is with it.
 func (d *Device) dropPeersOwingWrites() {
-	c, l := d.c, &d.ledger
+	c, l := d.c, &d.record
 	if !c.inUse() || !d.anyMember((*PeerDevice).owesPartnersWrites) {
 		l.owedSince = 0
 		return
@@ -138,11 +138,11 @@ func (d *Device) dropPeersOwingWrites() {
 
 // owedWritesDue returns the time at which dropPeersOwingWrites drops the next peer, or 0.
 func (d *Device) owedWritesDue() (due int64) {
-	if d.ledger.owedSince == 0 {
+	if d.record.owedSince == 0 {
 		return 0
 	}
 	for p := range d.members() {
-		if at := p.answerDue(d.ledger.owedSince); p.owesPartnersWrites() && (due == 0 || at < due) {
+		if at := p.answerDue(d.record.owedSince); p.owesPartnersWrites() && (due == 0 || at < due) {
 			due = at
 		}
 	}
@@ -152,7 +152,7 @@ func (d *Device) owedWritesDue() (due int64) {
 // hasDataOfFormerPartner reports whether the peer's disk has gone on with the other of two Primaries, which may have been
 // demoted or lost since. The record tells that those data are current, and that their Primary has not replaced us.
 func (p *PeerDevice) hasDataOfFormerPartner() bool {
-	d, rules, theirs := p.dev, &p.dev.ledger.rules, p.peerStanding()
+	d, rules, theirs := p.dev, &p.dev.record.rules, p.peerStanding()
 	if !d.recorded() || d.wasReplaced() || !rules.IsCurrent(plainGen(theirs.Gen), false) {
 		return false
 	}
@@ -185,7 +185,7 @@ func (c *Core) primaryToJoin() *Connection {
 		return nil
 	}
 	for _, n := range c.connections() {
-		isNamed := func(d *Device) bool { return !d.recorded() || n != nil && d.ledger.rules.Newest().Primary == n.peer }
+		isNamed := func(d *Device) bool { return !d.recorded() || n != nil && d.record.rules.Newest().Primary == n.peer }
 		if n != nil && n.usable() && n.role == state.Primary && every(c.vols, isNamed) {
 			return n
 		}
@@ -201,7 +201,7 @@ func every(vols []*Device, holds func(*Device) bool) bool {
 // second Primary.
 func (c *Core) recordsHaveRoom() bool {
 	return every(c.vols, func(d *Device) bool {
-		return !d.takesPart() || d.recorded() && (d.ledger.rules.MayBeSecond() || d.namesDemotedPrimary())
+		return !d.takesPart() || d.recorded() && (d.record.rules.MayBeSecond() || d.namesDemotedPrimary())
 	})
 }
 
@@ -211,7 +211,7 @@ func (c *Core) recordsHaveRoom() bool {
 // A candidate does not count as a third Primary then, or its promotion would be refused without need.
 func (d *Device) namesDemotedPrimary() bool {
 	return d.anyMember(func(p *PeerDevice) bool {
-		return p.conn.role == state.Secondary && d.ledger.rules.Hosts()&p.conn.node() != 0
+		return p.conn.role == state.Secondary && d.record.rules.Hosts()&p.conn.node() != 0
 	})
 }
 

@@ -468,7 +468,7 @@ func (c *Core) resumePrimary(cmd *Command) {
 		}
 		shown, isNoted := cmd.Exposed[int(d.vol)]
 		d.lineage.Resume(shown.Unseen, shown.Strayed, flagIf(shown.WroteAlone, shown.UUID))
-		d.ledger.added, d.ledger.unserved = shown.Added, isNoted && shown.UUID == 0
+		d.record.added, d.record.unserved = shown.Added, isNoted && shown.UUID == 0
 		d.unstable = unstableWrites{disks: nodes.Set(shown.Unstable), since: c.now, lost: shown.WritesLost}
 		if d.cache.failed { // The writes that the previous engine had answered may have been in that cache.
 			d.addUnstable(c.self())
@@ -639,7 +639,7 @@ func (d *Device) undoPromotion(s *resource.State) {
 	if b == nil || d.written != b.written || d.disk != state.UpToDate {
 		return
 	}
-	if d.recorded() && d.ledger.rules.IsCurrent(plainGen(d.lineage.Current()), false) && !d.lineage.MayExpose(b.gens.Exposed()) {
+	if d.recorded() && d.record.rules.IsCurrent(plainGen(d.lineage.Current()), false) && !d.lineage.MayExpose(b.gens.Exposed()) {
 		return
 	}
 	d.lineage.UndoPromotion(b.gens)

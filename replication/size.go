@@ -128,7 +128,7 @@ func (d *Device) diskOutside(these nodes.Set) (node int, found bool) {
 	}
 	for id := range md.MaxNodes {
 		// Configured voters count too, because our disk may be a replacement that has never met the voter's disk.
-		isVoter := d.recorded() && d.ledger.rules.Newest().Voters.Has(id) && d.c.connOf(uint8(id)) != nil
+		isVoter := d.recorded() && d.record.rules.Newest().Voters.Has(id) && d.c.connOf(uint8(id)) != nil
 		if id != int(d.c.cfg.NodeID) && !these.Has(id) && (d.hasMetDiskOf(id) || isVoter) {
 			return id, true
 		}

@@ -250,7 +250,7 @@ func (s *PeerDeviceStatus) show(o history.Object) {
 func (d *Device) status() DeviceStatus {
 	s := DeviceStatus{Vol: int(d.vol), Size: d.size, SizeOption: d.conf.DiskSize, Read: d.read, Written: d.written, Used: d.used,
 		ALWrites: d.store.Counts().Transactions, BMWrites: d.store.Counts().BitmapPages, LowerPend: uint64(d.local), UpperPend: uint64(d.ublkRequests),
-		CurrentUUID: d.lineage.Current(), Promise: d.promise(), NoRecord: d.whyNoRecord(), Replaced: d.ledger.verdict.replaced, ExposedUUID: d.lineage.Shown(), Flags: uint32(d.store.Flags()),
+		CurrentUUID: d.lineage.Current(), Promise: d.promise(), NoRecord: d.whyNoRecord(), Replaced: d.record.verdict.replaced, ExposedUUID: d.lineage.Shown(), Flags: uint32(d.store.Flags()),
 		History: d.lineage.History(), Limits: d.shownLimits(), MetaLayout: d.store.Layout(),
 		Unreadable: d.bad.Open(), BadPlaces: d.bad.Count(d.c.now), Rotten: d.bad.Rotten()}
 	s.show(d.object())
@@ -267,9 +267,9 @@ func (c *Core) Shown(i int) (vol uint16, is Shown, ok bool) {
 	}
 	d := c.vols[i]
 	is = Shown{UUID: d.lineage.Shown(), Strayed: d.lineage.LacksWrites(), Unstable: uint32(d.unstableDisks()), WritesLost: d.unstable.lost}
-	if (d.ledger.added || d.ledger.unserved) && d.recorded() {
-		is.Added = d.ledger.added
-		if d.ledger.unserved {
+	if (d.record.added || d.record.unserved) && d.recorded() {
+		is.Added = d.record.added
+		if d.record.unserved {
 			is.UUID = 0
 		}
 	}
@@ -418,10 +418,10 @@ type PeerFacts struct {
 func (c *Core) Facts(now int64) []VolumeFacts {
 	var all []VolumeFacts
 	for _, d := range c.vols {
-		f := VolumeFacts{Vol: int(d.vol), Replaced: d.ledger.verdict.replaced, Former: d.formerPeers(), WritesLost: d.unstable.lost,
+		f := VolumeFacts{Vol: int(d.vol), Replaced: d.record.verdict.replaced, Former: d.formerPeers(), WritesLost: d.unstable.lost,
 			VoteUnstored: d.unstoredVotes()&c.self() != 0, VoteLost: d.lostVotes()&c.self() != 0}
 		if c.role == state.Primary && d.recorded() {
-			f.ConfirmedAt = d.ledger.rules.ConfirmedAt()
+			f.ConfirmedAt = d.record.rules.ConfirmedAt()
 		}
 		if d.store.IsOpen() {
 			f.Room, f.Slots = d.maxSize, d.store.Slots()
@@ -452,7 +452,7 @@ func (c *Core) Facts(now int64) []VolumeFacts {
 func (c *Core) Voters() (set uint32) {
 	for _, d := range c.vols {
 		if d.recorded() {
-			set |= uint32(d.ledger.rules.Newest().Voters)
+			set |= uint32(d.record.rules.Newest().Voters)
 		}
 	}
 	return set
@@ -487,8 +487,8 @@ func (p *PeerDevice) facts(now int64) PeerFacts {
 		return f
 	}
 	f.Room, f.InState = p.peerSize, now-p.since
-	f.WantsRecord = n.keepsRecords() && p.exchange().reports.received != 0 && d.ledger.rules.IsWantedBy(int(n.peer))
-	f.Decisive = d.c.countsVotes() && d.quorate && (!d.quorateAmong(^n.node()) || d.recorded() && !d.ledger.rules.HasMajority(d.memberSet()&^n.node()))
+	f.WantsRecord = n.keepsRecords() && p.exchange().reports.received != 0 && d.record.rules.IsWantedBy(int(n.peer))
+	f.Decisive = d.c.countsVotes() && d.quorate && (!d.quorateAmong(^n.node()) || d.recorded() && !d.record.rules.HasMajority(d.memberSet()&^n.node()))
 	f.VoteUnstored = d.unstoredVotes()&n.node() != 0
 	f.VoteLost = d.lostVotes()&n.node() != 0
 	f.Yielding = p.rs.IsActive() && d.pace.held > 0
@@ -511,7 +511,7 @@ func (p *PeerDevice) owesAnswer() bool {
 	if d.lineage.Stage() <= lineage.Wanted { // No generation is being begun.
 		return d.place.awaitsFollowers && p.silent()
 	}
-	return p.silent() || p.lags() || d.lineage.Stage() == lineage.Informing && p.isNoInformantYet() || d.ledger.rules.Awaited()&p.conn.node() != 0
+	return p.silent() || p.lags() || d.lineage.Stage() == lineage.Informing && p.isNoInformantYet() || d.record.rules.Awaited()&p.conn.node() != 0
 }
 
 func (d *Device) countVotes() Votes {
@@ -539,7 +539,7 @@ func (d *Device) countVotes() Votes {
 	v.OthersSurviveLoss = quorum.Have(conf, append(others, lost), d.quorate)
 	v.OthersSurviveDown = quorum.Have(conf, append(others, left), d.quorate)
 	if d.recorded() {
-		rules := &d.ledger.rules
+		rules := &d.record.rules
 		carry := record.IsMajority(rules.Present(d.memberSet())&^d.c.self(), rules.Newest().Voters)
 		v.OthersSurviveLoss = v.OthersSurviveLoss && carry
 		v.OthersSurviveDown = v.OthersSurviveDown && (carry || rules.PeerServes()) // A Primary drops the vote of a node that leaves.

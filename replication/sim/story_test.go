@@ -130,13 +130,13 @@ func readScript(t *testing.T, path string) *script {
 // takeOutRule has a core ignore a rule of the record. The product has no way to do that, so this function
 // writes to the unexported field that the explorer uses.
 func takeOutRule(n *Node, number int) {
-	const ruleRestart = 12 // This rule has acted by the time the volume exists.
-	rules := reflect.ValueOf(n.Core).Elem().FieldByName("vols").Index(0).Elem().FieldByName("ledger").FieldByName("rules")
+	const ruleRestartDelay = 12 // This rule has acted by the time the volume exists.
+	rules := reflect.ValueOf(n.Core).Elem().FieldByName("vols").Index(0).Elem().FieldByName("record").FieldByName("rules")
 	writable := func(v reflect.Value) reflect.Value {
 		return reflect.NewAt(v.Type(), unsafe.Pointer(v.UnsafeAddr())).Elem()
 	}
 	writable(rules.FieldByName("without")).SetUint(uint64(number))
-	if number == ruleRestart {
+	if number == ruleRestartDelay {
 		writable(rules.FieldByName("lease").FieldByName("toOwner").FieldByName("until")).SetInt(0)
 	}
 }

@@ -77,33 +77,33 @@ func (v *Volume) brokenInvariant() string {
 	isGoodSecondary := good && !v.Primary
 	switch {
 	case !v.Primary && (v.Leads || v.Announcing):
-		return "a Secondary announces data (rule 19)"
+		return "a Secondary announces data (rule AnnounceData)"
 	case v.Primary && good && !v.Leads:
-		return "a Primary has a good disk, and has not announced its data (rule 19)"
+		return "a Primary has a good disk, and has not announced its data (rule AnnounceData)"
 	case v.Leads && good && !v.DiskIsShown:
-		return "applications see another generation than that of the Primary's good disk (rule 19)"
+		return "applications see another generation than that of the Primary's good disk (rule AnnounceData)"
 	case v.Primary && (v.Disk == state.Consistent || v.Disk == state.Outdated):
-		return "a Primary has not decided whether its own disk has its data (rule 19)"
+		return "a Primary has not decided whether its own disk has its data (rule AnnounceData)"
 	case v.Stage != lineage.Idle && !v.HoldsWrites:
-		return "writes are answered while a generation is being begun (rule 20)"
+		return "writes are answered while a generation is being begun (rule NewGeneration)"
 	case v.Stage == lineage.Wanted:
-		return "a generation is wanted, and the peers have not been asked (rule 20)"
+		return "a generation is wanted, and the peers have not been asked (rule NewGeneration)"
 	case v.Follows && !good:
-		return "a disk follows a Primary, and is not UpToDate (rule 21)"
+		return "a disk follows a Primary, and is not UpToDate (rule OwnDiskState)"
 	case v.Follows && !hasLeader:
-		return "a disk follows a Primary that is not there (rule 21)"
+		return "a disk follows a Primary that is not there (rule OwnDiskState)"
 	case isGoodSecondary && v.PrimaryOutOfReach && !hasLeader:
-		return "a disk is UpToDate while a Primary writes out of its reach (rule 21)"
+		return "a disk is UpToDate while a Primary writes out of its reach (rule OwnDiskState)"
 	case sources > 1:
-		return "the node has accepted two offers of a resync (rule 23)"
+		return "the node has accepted two offers of a resync (rule ResyncOffers)"
 	case v.Quorate && v.Minority:
-		return "the volume has quorum without a majority of the voters (rule 25)"
+		return "the volume has quorum without a majority of the voters (rule SpareVoters)"
 	case v.Quorate && v.Overtaken:
-		return "a Primary has quorum although an informant knows newer data (rule 26)"
+		return "a Primary has quorum although an informant knows newer data (rule CurrentVoters)"
 	case v.HasProposed && v.Stage != lineage.Asking:
-		return "a generation is proposed, and the peers are not being asked about it (rule 27)"
+		return "a generation is proposed, and the peers are not being asked about it (rule DualPrimaryData)"
 	case v.Survives && !v.Announcing:
-		return "requests go on while the loss of a second Primary is not settled (rule 27)"
+		return "requests go on while the loss of a second Primary is not settled (rule DualPrimaryData)"
 	}
 	return ""
 }
@@ -113,19 +113,19 @@ func (v *Volume) brokenToward(m *Member) string {
 	isLeftOut := m.Judged == state.Consistent || m.Judged == state.Outdated
 	switch {
 	case answersWrites && isLeftOut && m.IsShown:
-		return "a disk of the Primary's generation is left out, and no new generation is due (rule 20)"
+		return "a disk of the Primary's generation is left out, and no new generation is due (rule NewGeneration)"
 	case m.Leads && !v.Writers.Has(m.Node):
-		return "a connected Primary does not count as a writer (rule 21)"
+		return "a connected Primary does not count as a writer (rule OwnDiskState)"
 	case m.Judged == state.UpToDate && m.Claimed != state.UpToDate:
-		return "a disk counts as UpToDate although its own node says otherwise (rule 22)"
+		return "a disk counts as UpToDate although its own node says otherwise (rule PeerDiskState)"
 	case v.Leads && m.Judged == state.UpToDate && m.Strays:
-		return "a Primary takes a disk for UpToDate that does not follow it (rule 22)"
+		return "a Primary takes a disk for UpToDate that does not follow it (rule PeerDiskState)"
 	case m.Repl.IsTarget() && m.Repl.Syncing() && v.Disk != state.Inconsistent:
-		return "the target of a resync is not Inconsistent (rule 23)"
+		return "the target of a resync is not Inconsistent (rule ResyncOffers)"
 	case m.Repl.IsSource() && m.Judged == state.UpToDate:
-		return "a disk counts as UpToDate while it is offered a resync or gets one (rule 23)"
+		return "a disk counts as UpToDate while it is offered a resync or gets one (rule ResyncOffers)"
 	case m.Excused:
-		return "a connected node is excused from the count (rule 24)"
+		return "a connected node is excused from the count (rule QuorumCount)"
 	}
 	return ""
 }

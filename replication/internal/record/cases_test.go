@@ -52,23 +52,23 @@ const (
 
 var searches = []search{
 	{name: "2+1: a writes without b, and b is to take over", disks: twoAndOne, begin: story(cutAB),
-		bounds: budget{promotions: 1, writes: 1, losses: 1}, needs: []rule{ruleCounts, ruleAgreeFirst, ruleWrite, ruleCurrent}},
-	{name: "2+1: a has a lease", disks: twoAndOne, begin: story(leased), bounds: budget{promotions: 1, losses: 1}, needs: []rule{ruleLease}},
+		bounds: budget{promotions: 1, writes: 1, losses: 1}, needs: []rule{ruleMajorityCommit, ruleAgreeFirst, ruleConfirmedWrites, ruleCurrentData}},
+	{name: "2+1: a has a lease", disks: twoAndOne, begin: story(leased), bounds: budget{promotions: 1, losses: 1}, needs: []rule{ruleReadLease}},
 	{name: "2+1: the voter of a lease is restarted", disks: twoAndOne,
 		begin:  story(leased + "; c loses power; b notices that c has gone; b and c connect"),
-		bounds: budget{promotions: 1}, needs: []rule{ruleRestart}},
+		bounds: budget{promotions: 1}, needs: []rule{ruleRestartDelay}},
 	{name: "2+1: a returns after b has taken over", disks: twoAndOne, begin: story(failedOver + "; " + cutBC),
-		bounds: budget{writes: 1, joins: 1}, needs: []rule{ruleReplaced}},
+		bounds: budget{writes: 1, joins: 1}, needs: []rule{ruleReplacedPrimary}},
 	{name: "2+1: a returns while b is elected", disks: twoAndOne,
 		begin: story("a starts a write; the write of a reaches the disk of a; " + alone +
 			"; b is to be promoted; b stores its vote; b reports to c; c stores its vote; c reports to b; b stores its vote"),
-		bounds: budget{joins: 1, losses: 1}, needs: []rule{rulePromise}},
+		bounds: budget{joins: 1, losses: 1}, needs: []rule{ruleTermPromise}},
 	{name: "2+1: b has not heard of a's write", disks: twoAndOne,
 		begin:  story(alone + "; a and c connect; settle ac; " + writtenByA + "; c loses a"),
 		bounds: budget{promotions: 1}, needs: []rule{ruleElection}},
 	{name: "2+1: the tie-breaker has lost its vote", disks: twoAndOne,
 		begin:  story(cutAB + "; " + cutBC + "; " + writtenByA + "; c loses its vote"),
-		bounds: budget{promotions: 1, joins: 1}, needs: []rule{ruleIdentity}},
+		bounds: budget{promotions: 1, joins: 1}, needs: []rule{ruleVoterIdentity}},
 	{name: "2+1: the client is to be promoted on a's follower", disks: twoAndOne, begin: story(cutAC),
 		bounds: budget{promotions: 1, writes: 1}, needs: []rule{ruleLoyalty}},
 	{name: "3: a drops voters that have gone on", disks: three,
@@ -76,7 +76,7 @@ var searches = []search{
 		bounds: budget{writes: 1, leaves: 2}, needs: []rule{ruleOneAtATime}},
 	{name: "3: a drops both peers", disks: three,
 		begin:  story(alone + "; a wants to drop its peers"),
-		bounds: budget{promotions: 1, writes: 1}, needs: []rule{ruleOneVoter}},
+		bounds: budget{promotions: 1, writes: 1}, needs: []rule{ruleOneVoterChange}},
 	{name: "2+1: the client drops the disk for which nobody stands in", disks: twoAndOne, primary: 2,
 		begin: story("c wants to drop the voter b; c wants to drop the voter a; c stores its vote; c reports to a; a stores its vote; a reports to c; " +
 			"c stores its vote; c asks for a lease; a loses c; b loses c"),
@@ -86,9 +86,9 @@ var searches = []search{
 		begin: story(bothAB3 + "; c loses b; b notices that c has gone; b draws a generation; b reports to a; a reports to b; " +
 			"a loses power; c notices that a has gone; a and c connect; c is to be promoted; a lease goes by; settle ac; " +
 			"c becomes Primary on the disk of c; c draws a generation; settle ac; c begins the next generation; the generation of c reaches the disk of c; settle ac"),
-		needs: []rule{ruleSecond}},
+		needs: []rule{ruleSecondPrimary}},
 	{name: "2+1: two Primaries part, and the second has a lease", disks: twoAndOne, begin: story(bothAB + "; b asks for a lease; settle abc; a loses b"),
-		bounds: budget{losses: 1}, needs: []rule{ruleParting, ruleSecondLease}},
+		bounds: budget{losses: 1}, needs: []rule{ruleSeparation, ruleSecondLease}},
 	{name: "2+1: the client loses the second Primary", disks: twoAndOne, primary: 2, begin: story(bothCA + "; c loses a; settle bc"),
 		bounds: budget{writes: 1}, needs: []rule{ruleSecondLoyalty}},
 	{name: "2+1: one of two Primaries loses a disk", disks: twoAndOne, begin: story(bothAC + "; a loses b; a draws a generation; settle ac; " +

@@ -95,13 +95,13 @@ func (n *Node) countsOf(id Identity) Counts {
 
 // compareCounters holds the counters in a report against ours. It reports whether the peer's vote was set back.
 func (n *Node) compareCounters(peer int, r *Report) (isSetBack bool) {
-	if r.Seen.Identity == n.vote.Identity && n.countsOf(n.vote.Identity).lack(r.Seen.Count) && n.obeys(ruleCounter) {
+	if r.Seen.Identity == n.vote.Identity && n.countsOf(n.vote.Identity).lack(r.Seen.Count) && n.obeys(ruleVoteCounter) {
 		n.giveUpVote()
 	}
 	theirs, seen := Counter{r.Identity, r.VoteCounts.Latest}, &n.counters.Seen[peer]
 	switch {
 	case theirs.Identity == seen.Identity && r.VoteCounts.lack(seen.Count):
-		return n.obeys(ruleCounter)
+		return n.obeys(ruleVoteCounter)
 	case theirs.Count == 0:
 	case theirs.Identity == seen.Identity || !n.newest.lists(peer, seen.Identity):
 		// An earlier vote is remembered while the record lists it, because the same copy may be restored again.

@@ -105,20 +105,20 @@ func (s *search) expectNoFinding(t *testing.T) {
 //
 //urbd:long
 func TestEachRuleIsNeeded(t *testing.T) {
-	last := ruleReplaced
+	last := ruleReplacedPrimary
 	for _, s := range searches {
 		last = slices.Max(append([]rule{last}, s.needs...))
 	}
-	for r := ruleCounts; r <= last; r++ {
+	for r := ruleMajorityCommit; r <= last; r++ {
 		at := slices.IndexFunc(searches, func(s search) bool { return slices.Contains(s.needs, r) })
-		if at < 0 && r <= ruleReplaced {
-			t.Errorf("no case needs rule %d", r)
+		if at < 0 && r <= ruleReplacedPrimary {
+			t.Errorf("no case needs rule %v", r)
 		}
 		if at < 0 {
 			continue
 		}
 		if _, found := searches[at].explore(r); found == nil {
-			t.Errorf("%s: nothing goes wrong without rule %d", searches[at].name, r)
+			t.Errorf("%s: nothing goes wrong without rule %v", searches[at].name, r)
 		} else {
 			found.compareWithFile(t, fmt.Sprintf("rule-%02d", r))
 		}

@@ -77,33 +77,34 @@ type Facts struct {
 	Disk DiskFacts
 }
 
-// rule is the number of a safety rule in docs/internals/protocol.md.
+// rule identifies a safety rule of docs/internals/protocol.md. The stories in replication/sim/testdata/stories store
+// these numbers.
 type rule uint8
 
 const (
-	ruleCounts     rule = 1
-	rulePromise    rule = 2
-	ruleElection   rule = 3
-	ruleOneAtATime rule = 4
-	ruleAgreeFirst rule = 5
-	ruleWrite      rule = 6
-	ruleCurrent    rule = 7
-	ruleLoyalty    rule = 8
-	ruleOneVoter   rule = 9
-	ruleIdentity   rule = 10
-	ruleLease      rule = 11
-	ruleRestart    rule = 12
-	ruleReplaced   rule = 13
+	ruleMajorityCommit  rule = 1
+	ruleTermPromise     rule = 2
+	ruleElection        rule = 3
+	ruleOneAtATime      rule = 4
+	ruleAgreeFirst      rule = 5
+	ruleConfirmedWrites rule = 6
+	ruleCurrentData     rule = 7
+	ruleLoyalty         rule = 8
+	ruleOneVoterChange  rule = 9
+	ruleVoterIdentity   rule = 10
+	ruleReadLease       rule = 11
+	ruleRestartDelay    rule = 12
+	ruleReplacedPrimary rule = 13
 
-	ruleSecond        rule = 29
-	ruleParting       rule = 30
+	ruleSecondPrimary rule = 29
+	ruleSeparation    rule = 30
 	ruleSecondLoyalty rule = 31
 	ruleSecondLease   rule = 32
 	ruleConsent       rule = 33
 
-	ruleOldVote rule = 37
-	ruleStandIn rule = 39
-	ruleCounter rule = 42
+	ruleOldVote     rule = 37
+	ruleStandIn     rule = 39
+	ruleVoteCounter rule = 42
 )
 
 func (n *Node) obeys(r rule) bool { return n.without != r }
@@ -194,7 +195,7 @@ func (n *Node) identity(node int) Identity {
 func (n *Node) votesIn(r *Record, set nodes.Set) (votes nodes.Set) {
 	for rest := set & r.Voters; rest != 0; rest &= rest - 1 {
 		node := lowest(rest)
-		votes = with(votes, node, r.Identities[node] == n.identity(node) || !n.obeys(ruleIdentity))
+		votes = with(votes, node, r.Identities[node] == n.identity(node) || !n.obeys(ruleVoterIdentity))
 	}
 	return votes
 }

@@ -87,7 +87,7 @@ func (n *Node) followWish(f *Facts) {
 		o.restsUntil = 0
 	}
 	o.rises = o.rises && f.Wish != Stay
-	if o.claim != 0 && n.highest > o.claim && n.obeys(rulePromise) {
+	if o.claim != 0 && n.highest > o.claim && n.obeys(ruleTermPromise) {
 		n.loseTerm(f.Now)
 	}
 	n.followPartner(f.Now)
@@ -113,7 +113,7 @@ func (n *Node) followWish(f *Facts) {
 // Primary of which that is true never answers a request again (rules 13 and 30).
 func (n *Node) Replaced() bool {
 	last := int(n.newest.Primary)
-	return n.InForce() && last != n.self && last != Nobody && !n.isStillSecond() && n.obeys(ruleReplaced)
+	return n.InForce() && last != n.self && last != Nobody && !n.isStillSecond() && n.obeys(ruleReplacedPrimary)
 }
 
 // mayFound reports whether all configured nodes are there, and could keep a first record (rule 14).
@@ -222,7 +222,7 @@ func (n *Node) lastCounts() bool {
 		return true
 	}
 	accepted := with(o.accepted, n.self, n.store.stable.position == r.Position)
-	return n.carry(r, accepted) || accepted != 0 && !n.obeys(ruleCounts)
+	return n.carry(r, accepted) || accepted != 0 && !n.obeys(ruleMajorityCommit)
 }
 
 // proposeNext proposes one change, if any is due. The record before it counts (rule 4).
@@ -257,7 +257,7 @@ func (n *Node) term() Term { return max(n.owner.claim, n.pair.beside) }
 // IsCurrent reports whether a disk of the generation gen has every answered write (rule 7). descends says
 // whether that generation is known to descend from the record's.
 func (n *Node) IsCurrent(gen uint64, descends bool) bool {
-	return !n.InForce() || n.newest.Names(gen) || descends || !n.obeys(ruleCurrent)
+	return !n.InForce() || n.newest.Names(gen) || descends || !n.obeys(ruleCurrentData)
 }
 
 // Successor returns the generation that the Primary may begin after gen, or 0 if there is none yet (rule 5).
@@ -271,7 +271,7 @@ func (n *Node) Successor(gen uint64) uint64 {
 // Confirms reports whether a record counts that names gen as its generation, and no successor (rule 6).
 func (n *Node) Confirms(gen uint64) bool {
 	c := &n.owner.counted
-	return n.Elected() && (c.gen == gen && c.next == 0 || !n.obeys(ruleWrite))
+	return n.Elected() && (c.gen == gen && c.next == 0 || !n.obeys(ruleConfirmedWrites))
 }
 
 // MayWrite reports whether the Primary may begin a write in a generation, which it sends to the given

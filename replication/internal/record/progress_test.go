@@ -91,9 +91,9 @@ func (w *world) checkTwoDisks(n *Node) {
 
 func TestTwoPrimariesDoNotGetStuck(t *testing.T) {
 	for name, steps := range map[string]string{
-		"rule 8: a voter meets the owner of its promise as the second Primary": "the daemon of a is replaced; b notices that a has gone; " +
+		"rule Loyalty: a voter meets the owner of its promise as the second Primary": "the daemon of a is replaced; b notices that a has gone; " +
 			"c notices that a has gone; " + cutBC + "; a and b connect; settle ab; a and c connect",
-		"rule 29: only the second Primary knows of a higher term": "the daemon of a is replaced; b notices that a has gone; c loses power; " +
+		"rule SecondPrimary: only the second Primary knows of a higher term": "the daemon of a is replaced; b notices that a has gone; c loses power; " +
 			"b notices that c has gone; b and c connect; a and c connect; c reports to b; a lease goes by; c loses b; b notices that c has gone; " +
 			"b and c connect; the daemon of b is replaced; c notices that b has gone; b and c connect; c loses power",
 	} {

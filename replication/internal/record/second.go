@@ -136,7 +136,7 @@ func (n *Node) workBeside(f *Facts) bool {
 		n.resign()
 		p.beside = term
 	}
-	if (p.count & p.agree).Has(owner) || !n.obeys(ruleSecond) {
+	if (p.count & p.agree).Has(owner) || !n.obeys(ruleSecondPrimary) {
 		n.owner.counted = counted{true, r.Number, true, r.Gen, r.Next}
 		p.restarted, p.restsTill = false, 0
 	}
@@ -160,7 +160,7 @@ func (n *Node) part() {
 	case n.pair.beside != 0:
 		n.stopBeside()
 	case !o.proposes || !o.serves:
-	case n.obeys(ruleParting):
+	case n.obeys(ruleSeparation):
 		n.dropClaim()
 	case o.claim == n.newest.Term:
 		r := n.newest

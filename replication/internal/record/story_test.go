@@ -45,7 +45,7 @@ func (f *finding) String() string {
 func (f *finding) compareWithFile(t *testing.T, name string) {
 	t.Helper()
 	path := filepath.Join(storyFolder, name+".txt")
-	fmt.Printf("without rule %d %s: replication/sim/testdata/stories/%s.txt\n", f.without, f.breaks, name)
+	fmt.Printf("without rule %v %s: replication/sim/testdata/stories/%s.txt\n", f.without, f.breaks, name)
 	if *update {
 		if err := os.WriteFile(path, []byte(f.String()), 0o644); err != nil {
 			t.Fatal(err)

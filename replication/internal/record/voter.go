@@ -76,7 +76,7 @@ func (n *Node) mayAccept(t Term) bool {
 	if t > n.vote.Promised && n.isBoundToSecond() {
 		return false
 	}
-	return (t >= n.vote.Promised || !n.obeys(rulePromise)) && !n.isBoundAgainst(t.Owner())
+	return (t >= n.vote.Promised || !n.obeys(ruleTermPromise)) && !n.isBoundAgainst(t.Owner())
 }
 
 func (n *Node) promise(t Term) {
@@ -96,7 +96,7 @@ func (n *Node) mayPromise(node int) bool {
 		return false
 	}
 	leased := n.lease.toOwner.until != 0 && n.vote.Promised.Owner() != node
-	return !n.isBoundAgainst(node) && !(leased && n.obeys(ruleLease))
+	return !n.isBoundAgainst(node) && !(leased && n.obeys(ruleReadLease))
 }
 
 // isBoundAgainst reports whether we follow a Primary other than the given node (rule 8).

@@ -69,7 +69,7 @@ func (n *Node) voterToChange(f *Facts) (node int, due bool) {
 func (n *Node) changeVoters(r *Record, f *Facts) bool {
 	node, due := n.voterToChange(f)
 	switch {
-	case !n.obeys(ruleOneVoter) && r.Voters&f.Spare != 0:
+	case !n.obeys(ruleOneVoterChange) && r.Voters&f.Spare != 0:
 		r.Voters, r.StandIn = r.Voters&^f.Spare, StandIn{}
 	case !due:
 		return false

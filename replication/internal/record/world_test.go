@@ -204,7 +204,7 @@ func (w *world) restart(i int, resumes bool) {
 	}
 	m.rules = Start(i, m.stored, uint64(100+i+int(w.left.lostVotes)*size), 0)
 	m.rules.Recall(&m.counters)
-	if m.rules.without = without; without == ruleRestart {
+	if m.rules.without = without; without == ruleRestartDelay {
 		m.rules.lease.toOwner.until = 0
 	}
 	w.settle(i)

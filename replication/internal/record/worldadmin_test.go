@@ -172,7 +172,7 @@ var adminSearches = []search{
 func TestRuleOnOldVotesIsNeeded(t *testing.T) {
 	s := adminSearches[slices.IndexFunc(adminSearches, func(s search) bool { return slices.Contains(s.needs, ruleOldVote) })]
 	if _, found := s.explore(ruleOldVote); found == nil {
-		t.Errorf("%s: nothing goes wrong without rule %d", s.name, ruleOldVote)
+		t.Errorf("%s: nothing goes wrong without rule %v", s.name, ruleOldVote)
 	}
 }
 

@@ -42,7 +42,7 @@ const countedAfterSnapshot = "c has a snapshot taken; c counts up its vote; sett
 var snapshotSearches = []search{
 	{name: "2+1: the tie-breaker is set back after a write", disks: twoAndOne,
 		begin:  story(countedAfterSnapshot + "; " + writtenByA + "; " + cutAC + "; c is set back to its snapshot"),
-		bounds: budget{promotions: 1, joins: 1}, needs: []rule{ruleCounter}},
+		bounds: budget{promotions: 1, joins: 1}, needs: []rule{ruleVoteCounter}},
 	{large: true, name: "2+1: the tie-breaker is set back at any time", disks: twoAndOne, begin: story(countedAfterSnapshot),
 		bounds: budget{restores: 1, promotions: 1, writes: 1, joins: 1}},
 	{large: true, name: "3: a vote is set back at any time", disks: three, begin: story(countedAfterSnapshot),
@@ -55,7 +55,7 @@ var snapshotSearches = []search{
 // The simulator plays this situation in snapshot_test.go, and not from a story.
 func TestRuleOnCountersIsNeeded(t *testing.T) {
 	s := snapshotSearches[0]
-	if _, found := s.explore(ruleCounter); found == nil {
-		t.Errorf("%s: nothing goes wrong without rule %d", s.name, ruleCounter)
+	if _, found := s.explore(ruleVoteCounter); found == nil {
+		t.Errorf("%s: nothing goes wrong without rule %v", s.name, ruleVoteCounter)
 	}
 }
