@@ -27,7 +27,7 @@ func (c *Core) CheckIdle() error {
 		bad("%d requests not freed", n)
 	}
 	if n := len(c.looks.all); n != 0 {
-		bad("%d looks", n)
+		bad("%d comparisons", n)
 	}
 	if n := len(c.preqs.reqs) - len(c.preqs.free); n != 0 {
 		bad("%d peer requests not freed", n)
@@ -149,7 +149,7 @@ func (c *Core) DumpState() string {
 	fmt.Fprintf(&b, "  transfer log %d, free requests %d/%d, peer requests %d/%d, epoch %d+%d\n", c.tl.n, c.reqs.left(), c.reqs.most,
 		len(c.preqs.free), len(c.preqs.reqs), c.epoch.number, c.epoch.writes)
 	for _, d := range c.vols {
-		fmt.Fprintf(&b, "  volume %d: %v, door %d alWait %d hold %v failing %v busy %d\n", d.vol, d.store,
+		fmt.Fprintf(&b, "  volume %d: %v, admission %d alWait %d hold %v failing %v busy %d\n", d.vol, d.store,
 			d.door.n, d.alWait.n, d.lineage.HoldsWrites(), d.failing, d.active.Len())
 		if d.takesPart() {
 			fmt.Fprintf(&b, "    turn %d %+v: %v\n", d.lineage.Stage(), d.record.verdict, d.record.rules.ReportTo(int(c.cfg.NodeID)))

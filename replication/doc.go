@@ -2,8 +2,8 @@
 //
 //	Step(event) ... Step(event) ──► Ready() ──► effects, each answered by an event
 //
-//	ublk ──EvRequest──► request_door.go   which requests may start
-//	                    request_write.go, request_life.go, request_log.go, actlog, bitmap
+//	ublk ──EvRequest──► request_admission.go   which requests may start
+//	                    request_write.go, request_lifecycle.go, request_log.go, actlog, bitmap
 //	                    sender.go         what goes to a peer's data stream
 //	peer ──EvPacket───► receiver.go       what came on its data stream
 //	                    ackreceiver.go    what came on its control stream
@@ -31,13 +31,13 @@
 //   - A cluster of urbd nodes with quorum majority also agrees on a record of its Primary and its generation
 //     (record_step.go).
 //
-// cluster_regime.go alone knows whether a resource is a pair or a cluster, and connection_abilities.go what a peer can do.
+// cluster_mode.go alone knows whether a resource is a pair or a cluster, and connection_abilities.go what a peer can do.
 // docs/internals/protocol.md has a glossary, and the rules and invariants of a cluster.
 //
 // # Where to look
 //
-// Events enter at step.go and commands at command_dispatch.go. A request waits at request_door.go, starts in
-// request_write.go, request_read.go or request_flush.go, and ends in request_life.go. Large discards take turns
+// Events enter at step.go and commands at command_dispatch.go. A request waits at request_admission.go, starts in
+// request_write.go, request_read.go or request_flush.go, and ends in request_lifecycle.go. Large discards take turns
 // (request_range.go). Overlapping writes are serialised at that door, and against a resync in both directions, so the
 // replicas are equal whatever the file system does. Where a rule depends on the data, a DiskIO asks for their digest or
 // whether they are all zero, and EvDiskDone brings the answer.
@@ -50,8 +50,8 @@
 //
 //   - Each difference between two disks has a bit: cluster_marks.go and cluster_peer_ack.go.
 //   - The disks of a generation have all writes that were answered in it: generation_begin.go.
-//   - Within a generation a stamp names the data: resync_cluster.go and resync_stopgap.go.
-//   - A vote counts only for what its node has stored or heard: quorum_voters.go and quorum_heard.go.
+//   - Within a generation a stamp names the data: resync_cluster.go and resync_unstable_source.go.
+//   - A vote counts only for what its node has stored or heard: quorum_voters.go and quorum_current_voter.go.
 //
 // The rules of the record are the package internal/record. record_step.go runs them, and record_gate.go has the core
 // obey them. Where no option names a quorum, a resource counts a majority for as long as it has a record

@@ -113,7 +113,7 @@ func (p *requestPool) take() *Request {
 
 func (p *requestPool) add() {
 	if p.left() == 0 {
-		panic("replication: out of requests: the door let in too many")
+		panic("replication: out of requests: too many were admitted")
 	}
 	if len(p.slab) == 0 {
 		p.slab = make([]Request, requestSlab)

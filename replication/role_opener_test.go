@@ -84,7 +84,7 @@ func TestConsentWaitsForOpeners84(t *testing.T) {
 		{"nobody", false, []Openers{OpenersNone}, state.SSSuccess},
 		{"an opener that the core does not know", false, []Openers{OpenersSome}, state.SSPrimaryReader},
 		{"a probe that comes and goes", true, []Openers{OpenersNone, OpenersNone}, state.SSSuccess},
-		{"a reader who came after the look", true, []Openers{OpenersNone, OpenersSome}, state.SSPrimaryReader},
+		{"a reader who came after the check", true, []Openers{OpenersNone, OpenersSome}, state.SSPrimaryReader},
 		{"a client of a socket", true, []Openers{OpenersAdmitted, OpenersAdmitted}, state.SSPrimaryReader},
 	} {
 		t.Run(x.name, func(t *testing.T) {

@@ -25,7 +25,7 @@ var mayNumberNodes = map[string][][2]string{
 		{"replication/core_topology.go", "node-id %d"}},
 	"it is the syntax of a file":               {{"", "node-id %d;"}, {"control/node/internal/journal/", "peer %d "}},
 	"meta data and stored votes have no names": {{"replication/md/", ""}, {"cmd/urbdmeta/", ""}, {"replication/internal/record/encode.go", ""}},
-	"it quotes a packet or a file that is not trusted": {{"transport/tcp/caller.go", "calls itself"}, {"replication/record_sightings.go", "they name"},
+	"it quotes a packet or a file that is not trusted": {{"transport/tcp/caller.go", "calls itself"}, {"replication/record_high_water.go", "they name"},
 		{"replication/resync_dialect9.go", "node-id %d"}, {"replication/state_transaction.go", "its initiator"}},
 	"it reports a broken invariant to us": {{"replication/core_inspect.go", ""}, {"replication/internal/cluster/check.go", ""}},
 }

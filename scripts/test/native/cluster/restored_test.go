@@ -22,7 +22,7 @@ func restoreVotes(n *native.Node) {
 }
 
 // storedCount returns the counter of the vote of the node with the given id, as n has stored it in a folder of votes.
-// internal/ondisk/votes and replication/record_sightings.go have the format.
+// internal/ondisk/votes and replication/record_high_water.go have the format.
 func storedCount(n *native.Node, dir string, self, id int) uint64 {
 	const ownCountAt, entriesAt, entrySize, countInEntry = 16, 60, 37, 5
 	b, err := os.ReadFile(n.Root(fmt.Sprintf("%s/%d.0.seen", dir, self)))

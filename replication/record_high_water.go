@@ -64,7 +64,7 @@ type sightingKeeper struct {
 func (d *Device) recallSightings(file []byte) {
 	var s storedSightings
 	if err := s.decode(file); err != nil {
-		d.traceRecord(state.CauseNone, "the stored sightings are ignored, because "+err.Error())
+		d.traceRecord(state.CauseNone, "the stored high-water marks are ignored, because "+err.Error())
 		return
 	}
 	d.seen.disks, d.seen.isActive = s.disks, len(file) > 0

@@ -14,7 +14,7 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file runs the looks that the shell asks for. The package look says what they promise, and look_peer.go answers them.
+// This file runs the looks that the shell asks for. The package look says what they promise, and compare_peer.go answers them.
 //
 //	hold the range, wait for our earlier writes
 //	read our disk          P_LOOK        ->  wait for earlier writes, read
@@ -246,7 +246,7 @@ func (c *Core) findLook(serial uint32, node nodes.Set) *looking {
 func (c *Core) lookDiskDone(ev *Event) {
 	l := c.findLook(ev.ID.gen(), c.self())
 	if l == nil {
-		panic("replication: disk I/O of a look that is gone")
+		panic("replication: disk I/O of a comparison that is gone")
 	}
 	ours := l.d.copyOf(l.flagsFor(c.self()), l.span(), ev)
 	l.d.localDone()

@@ -56,7 +56,7 @@ func (c *Core) onLook(_ *Connection, p *PeerDevice, ev *Event) error {
 	k := ev.Packet
 	kind := lookFlags(k.Flags).kind()
 	if kind > look.AskData {
-		return fmt.Errorf("a look of kind %d", kind)
+		return fmt.Errorf("a comparison of kind %d", kind)
 	}
 	r := c.takePeerReq(p, prLook)
 	r.op, r.sector, r.bytes, r.id, r.flags = OpRead, k.Sector, k.Size, k.BlockID, k.Flags
@@ -125,7 +125,7 @@ func (c *Core) onLookReply(n *Connection, p *PeerDevice, ev *Event) error {
 	}
 	wantsData := l.Kind == look.Data && flags&(lookUnreadable|lookRefused) == 0
 	if l.d != p.dev || k.Sector != l.Sector || hasData != wantsData || hasData && k.DataLen != l.Bytes {
-		return errors.New("it does not fit the look that it answers")
+		return errors.New("it does not fit the comparison that it answers")
 	}
 	if flags&lookRefused != 0 {
 		l.end(look.Dropped)

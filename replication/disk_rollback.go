@@ -18,7 +18,7 @@ import (
 //
 // No write reaches a new extent without a transaction of the activity log. So each disk keeps a tally of its
 // transactions, and its peers remember that tally. A disk that shows less than a peer has seen was set back.
-// record_sightings.go has the tallies outlast a restart.
+// record_high_water.go has the tallies outlast a restart.
 
 // tallyInterval is the least time between two tallies that writes make a node send, in ns.
 const tallyInterval = 100e6
@@ -57,7 +57,7 @@ const (
 	sightingSize = 24
 	tallyFlagsAt = 2 * sightingSize
 
-	tallyIsIntact = 1 // The sender has not found its own disk rolled back: see record_rollback.go.
+	tallyIsIntact = 1 // The sender has not found its own disk rolled back: see disk_rollback_own.go.
 )
 
 // theirSighting returns the last known tally of the peer's disk.

@@ -19,7 +19,7 @@ import (
 // An informant only reports generations that it has seen to be ancestors of the newest one. What it does
 // not recognise it leaves alone, so an informant that was away for long never outdates a good disk.
 //
-// A node that is meant to have a disk also stores that knowledge (quorum_heard_stored.go). A tie-breaker may lose it
+// A node that is meant to have a disk also stores that knowledge (quorum_current_voter_stored.go). A tie-breaker may lose it
 // without harm. A disk that has lost its tie-breaker does not get quorum back from it, and keepsQuorumInTie keeps the
 // tie-breaker itself from using that disk.
 

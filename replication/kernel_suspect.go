@@ -90,18 +90,18 @@ func (p *PeerDevice) doubtThirdNodes() {
 		if q == nil {
 			continue
 		}
-		doubt := kernelpeer.NoDoubt
+		suspicion := kernelpeer.NoDoubt
 		if q != p && (q.isWholeKernel() || q.isInconsistentKernel()) {
-			doubt = w.kernel.DoubtAfter(end, kernelpeer.Third{
+			suspicion = w.kernel.DoubtAfter(end, kernelpeer.Third{
 				WasDoubted: q.isDoubtedKernel() && !q.exchange().kernel.IsLeftToSource(),
 				IsBehind:   q.isWholeKernel() && q.disk != state.UpToDate,
 				IsTarget:   q.isInconsistentKernel(),
 			})
 			q.exchange().kernel.ForgetSource()
 		}
-		q.dirtyInSameGeneration = doubt != kernelpeer.NoDoubt
-		if doubt == kernelpeer.DoubtUnlessNamed || doubt == kernelpeer.DoubtForAWhile {
-			q.reviewDoubtAt(q.exchange().kernel.AwaitWord(doubt, p.conn.peer, d.c.now))
+		q.dirtyInSameGeneration = suspicion != kernelpeer.NoDoubt
+		if suspicion == kernelpeer.DoubtUnlessNamed || suspicion == kernelpeer.DoubtForAWhile {
+			q.reviewDoubtAt(q.exchange().kernel.AwaitWord(suspicion, p.conn.peer, d.c.now))
 		}
 	}
 	p.trustNamedNodes()

@@ -23,7 +23,7 @@ func written(t *testing.T, volatile bool) *rig {
 func TestBarrierRests(t *testing.T) {
 	r := written(t, false)
 	if r.count(wire.PBarrier) != 0 || r.c.NextTimer() != r.now+epochRest {
-		t.Fatalf("%d barriers, next look in %d ns", r.count(wire.PBarrier), r.c.NextTimer()-r.now)
+		t.Fatalf("%d barriers, next timer in %d ns", r.count(wire.PBarrier), r.c.NextTimer()-r.now)
 	}
 	before := len(r.sent)
 	r.request(OpWrite, 2, 8, 4096)
@@ -39,7 +39,7 @@ func TestBarrierGoes(t *testing.T) {
 		"after a flush": func(r *rig) {
 			r.request(OpFlush, 3, 0, 0)
 			if r.c.NextTimer() != r.now+flushRest || !r.completed(3) {
-				t.Errorf("next look in %d ns, completed %v", r.c.NextTimer()-r.now, r.completed(3))
+				t.Errorf("next timer in %d ns, completed %v", r.c.NextTimer()-r.now, r.completed(3))
 			}
 			r.now += flushRest
 			r.step(Event{Kind: EvTick})
@@ -85,7 +85,7 @@ func rested(t *testing.T, proto Protocol, hold bool) *rig {
 func TestBarrierAckRests(t *testing.T) {
 	r := rested(t, ProtocolC, true)
 	if r.count(wire.PBarrierAck) != 0 || r.c.NextTimer() != r.now+epochRest {
-		t.Fatalf("%d barrier acks, next look in %d ns", r.count(wire.PBarrierAck), r.c.NextTimer()-r.now)
+		t.Fatalf("%d barrier acks, next timer in %d ns", r.count(wire.PBarrierAck), r.c.NextTimer()-r.now)
 	}
 	r.step(Event{Kind: EvDiskDone, ID: r.ios[0].ID})
 	if ack := r.last(wire.PBarrierAck); ack == nil || ack.Barrier != 7 || ack.SetSize != 1 || r.count(wire.PWriteAck) != 2 {
