@@ -8,7 +8,7 @@ import (
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-// Both disks are rolled back to snapshots of the running nodes, as docs/internals/opening.md describes it.
+// Both disks are rolled back to snapshots of the running nodes, as docs/routine.md describes it.
 func TestRollBackToSnapshots(t *testing.T) {
 	const before, after, otherExtent = 0x11, 0x22, 4 << 20
 	c, a, b, tieBreaker := withTieBreaker(t, native.Options{More: majority})
