@@ -5,6 +5,7 @@ import (
 
 	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/store"
+	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/uuid"
 )
@@ -24,8 +25,10 @@ func (d *Device) updateFlags() {
 	if d.disk > state.Outdated && c.pledgedOutdated() {
 		st.Disk = state.Outdated
 	}
-	if c.isCluster() { // In a cluster, a Secondary that gets writes sets PRIMARY_IND too.
+	if c.isCluster() || d.store.Version() == md.V09 { // DRBD 9 knows a crashed Primary only by this flag.
 		st.Crashed = st.Crashed || isPrimary
+	}
+	if c.isCluster() { // In a cluster, a Secondary that gets writes sets PRIMARY_IND too.
 		st.IsWritten = st.IsWritten || d.place.writers != 0
 	}
 	for _, p := range d.peerDevices() {

@@ -59,6 +59,7 @@ func playFinding(t *testing.T, story func(*finding)) {
 				damaged = nA + nB - damaged
 				s.primary(nA)
 				s.write(nA, rotten-2, 6)
+				s.Run(Second) // Under protocol A the writes are still in the cache of B, whose flush would undo the damage.
 				s.vol(damaged).plant(rotten*unit.SectorsPerBit + 7)
 				s.vol(damaged).plant((rotten+1)*unit.SectorsPerBit + 7)
 				s.verify(nA, nB, 2)

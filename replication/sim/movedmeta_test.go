@@ -56,7 +56,7 @@ func TestInterruptedMoveKeepsTheSpareSlot(t *testing.T) {
 
 // A peer has missed writes, and is not configured during the move.
 func TestInterruptedMoveKeepsTheSlotOfAFormerPeer(t *testing.T) {
-	for nodes, want := range map[int]digest{2: 0xc41f15325bc13f43, 3: 0x27da85106cbd0e16} {
+	for nodes, want := range map[int]digest{2: 0xa039f6a350441730, 3: 0x27da85106cbd0e16} {
 		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
 			playPinned(t, want, nodes, func(s *stage) {
 				for n := nB; n < nodes; n++ {

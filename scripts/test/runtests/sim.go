@@ -27,17 +27,17 @@ type sample struct {
 }
 
 var allSeries = []series{
-	{"sim", "-full", sample{37, "e59ec505fed8079e"}, sample{300, "fc82107ded6457e0"}, true},
-	{"sim at level 124", "-full -level 124", sample{18, "33e98d00699b2f23"}, sample{150, "0a9881370e3c1495"}, true},
+	{"sim", "-full", sample{37, "0cfaa4eaa8c75ff9"}, sample{300, "4c314cd7eeed9003"}, true},
+	{"sim at level 124", "-full -level 124", sample{18, "70cd425bfd3c0c72"}, sample{150, "e67a8a5e9b9923a7"}, true},
 	{"sim of clusters", "-cluster", sample{37, "8528f0755268b17b"}, sample{300, "2b27e18687d9191a"}, false},
 	{"sim of aimed clusters", "-cluster -aimed -nodes 2-4", sample{7, "f84c7566f5a271c9"}, sample{60, "b3d18fedb39130df"}, false},
 	{"sim of clusters with v08", "-cluster -v08 -nodes 2-4", sample{7, "155b67ebc93a0191"}, sample{60, "69a9eea6082a5cb4"}, false},
 	{"sim of sick clusters", "-cluster -sick -nodes 3-5", sample{12, "c2d91b84557aaec8"}, sample{100, "b708b5f8d2e126e9"}, false},
 	{"sim of rotting clusters", "-cluster -rot -nodes 2-4", sample{10, "a5b2f516c1aec9a7"}, sample{80, "96c598f79eead4c5"}, false},
 	{"sim of clusters with checksums", "-cluster -checksums -nodes 2-4", sample{3, "233d79f2e65fd734"}, sample{30, "70f4a49a675c8a3c"}, false},
-	{"sim of pairs with checksums", "-full -level 124 -checksums", sample{3, "26f81b731ae46ad1"}, sample{10, "058a53d4f5621b7a"}, false},
+	{"sim of pairs with checksums", "-full -level 124 -checksums", sample{3, "183b4ae138d9f8ed"}, sample{10, "345efbb6d1039556"}, false},
 	{"sim of clusters of kernels", "-cluster -kernels", sample{5, "f22ea5b1aba52755"}, sample{40, "59cbaf5228ac0732"}, false},
-	{"sim without options", "-defaults", sample{12, "c67b9d8a47ac4aa3"}, sample{100, "fa75f6c2e2720de3"}, false},
+	{"sim without options", "-defaults", sample{12, "17e6a7487e86ef54"}, sample{100, "89b8c500f00ec8f4"}, false},
 }
 
 // A knownFailure is a life that fails with the message says, and whose cause has been looked into.
