@@ -111,7 +111,7 @@ func (c *cluster) copyThroughCut() {
 	}
 	c.alpha.showStatus()
 
-	c.s.act("mending the cable: resync of what changed, while the copy goes on")
+	c.s.act("plugging the cable in: resync of what changed, while the copy goes on")
 	start = time.Now()
 	mark := c.alpha.mark()
 	c.alpha.Mend()

@@ -124,7 +124,7 @@ tests:
           - exp_labels: {severity: info, instance: alpha, name: r1, volume: "0"}
             exp_annotations:
               summary: "A part of r1/0 on alpha has had no checksums for two days."
-              description: "Only another disk can show rot in that part. Run there: urbdadm health r1"
+              description: "Only another disk can show corruption in that part. Run there: urbdadm health r1"
 
   - name: the backup of r0 stands still for a while, and r1 never gets one
     interval: 1m
@@ -157,7 +157,7 @@ tests:
               summary: "alpha knows of no state of the backup of r1."
               description: "The first backup may still be under way. Run there: urbdadm health --all-nodes r1"
 
-  - name: a scrub has mended blocks
+  - name: a scrub has repaired blocks
     interval: 1m
     input_series:
       - series: 'urbd_scrub_last_end_timestamp_seconds{instance="alpha",name="r0"}'
@@ -174,6 +174,6 @@ tests:
         exp_alerts:
           - exp_labels: {severity: info, instance: alpha, name: r0, result: mended}
             exp_annotations:
-              summary: "The last scrub of r0 has mended 7 blocks."
+              summary: "The last scrub of r0 has repaired 7 blocks."
               description: "The copies are whole there again, but a disk may be going bad. Run on alpha: urbdadm health --all-nodes r0"
       - {eval_time: 25h, alertname: UrbdScrubHasMended}

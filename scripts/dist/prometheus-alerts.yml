@@ -107,7 +107,7 @@ groups:
           severity: info
         annotations:
           summary: "A part of {{ $labels.name }}/{{ $labels.volume }} on {{ $labels.instance }} has had no checksums for two days."
-          description: "Only another disk can show rot in that part. Run there: urbdadm health {{ $labels.name }}"
+          description: "Only another disk can show corruption in that part. Run there: urbdadm health {{ $labels.name }}"
 
       # An error of the backup is a finding, and fires UrbdResourceNeedsAttention.
       - alert: UrbdBackupOld

@@ -181,5 +181,5 @@ func (n *Node) Mend() {
 		return
 	}
 	n.lab.link(n.port(), mend)
-	n.change("mend eth0", func() error { return onLink("eth0", mend) })
+	n.change("reconnect eth0", func() error { return onLink("eth0", mend) })
 }

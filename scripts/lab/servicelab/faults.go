@@ -140,7 +140,7 @@ func BreakDatabase(all Machines, names []string, withShop bool) {
 		case f.outcome == stays && after != before, f.outcome == moves && strings.HasPrefix(after, holder.Name):
 			t.Fatalf("%s: the server was %q, and is %q", name, before, after)
 		case f.outcome != mayMove && last != after:
-			t.Fatalf("%s: the service has moved from %q to %q when the fault was mended", name, after, last)
+			t.Fatalf("%s: the service has moved from %q to %q when the fault was repaired", name, after, last)
 		}
 	}
 	all.AwaitService(Database)

@@ -42,6 +42,6 @@ func TestRowsSay(t *testing.T) {
 	}
 	r.repeat(context.Background(), options{out: t.TempDir()}, "", []*rows.Row{{Name: "one"}, {Name: "two"}})
 	if r.done["two"] || r.failed != 1 {
-		t.Error("a row with other data was excused")
+		t.Error("a row with other data was tolerated")
 	}
 }

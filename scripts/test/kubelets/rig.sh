@@ -43,9 +43,9 @@ address_of() { cat "$RIG/$1/address" 2>/dev/null || echo "10.9.0.$(num "$1")"; }
 say() { echo "[$SECONDS s] $*"; }
 fail() { say "FAILED: $*"; exit 1; }
 quiet() { "$@" >/dev/null 2>&1; }
-# await COMMAND...: until it succeeds, for $PATIENCE seconds (120) at most.
+# await COMMAND...: until it succeeds, for $TIMEOUT seconds (120) at most.
 await() {
-	local end=$((SECONDS + ${PATIENCE:-120}))
+	local end=$((SECONDS + ${TIMEOUT:-120}))
 	until "$@"; do [ $SECONDS -le $end ] || return 1; sleep "${PAUSE:-0.5}"; done
 }
 
@@ -97,7 +97,7 @@ api_server() {
 		>>"$RIG/apiserver.log" 2>&1 &
 	echo $! >"$RIG/apiserver.pid"
 	disown
-	PATIENCE=300 await quiet curl -fs --cacert "$RIG/api.crt" https://10.9.0.254/readyz || fail "no API server: $(tail -1 "$RIG/apiserver.log")"
+	TIMEOUT=300 await quiet curl -fs --cacert "$RIG/api.crt" https://10.9.0.254/readyz || fail "no API server: $(tail -1 "$RIG/apiserver.log")"
 }
 
 # image NAME FOLDER [COMMAND]: makes the image localhost/NAME:rig. Nodes import it at their first boot.
@@ -225,9 +225,9 @@ ready() {
 		await quiet kubectl get serviceaccount default || fail "nodes not ready: $(tail -qn1 "$RIG"/?/kubelet.log)"
 }
 
-# cut_off NODE, mend NODE: all its packets vanish. crash NODE: its power fails; "boot" starts it again.
+# cut_off NODE, reconnect NODE: all its packets vanish. crash NODE: its power fails; "boot" starts it again.
 cut_off() { ip rule add iif "to-$1" blackhole pref 5; ip rule add to "$(address_of "$1")" blackhole pref 5; }
-mend() { ip rule del iif "to-$1" blackhole pref 5; ip rule del to "$(address_of "$1")" blackhole pref 5; }
+reconnect() { ip rule del iif "to-$1" blackhole pref 5; ip rule del to "$(address_of "$1")" blackhole pref 5; }
 crash() {
 	ip link del "to-$1"
 	echo 1 >"$RIG_CGROUP/$1/cgroup.kill"
@@ -239,9 +239,9 @@ crash() {
 # shellcheck disable=SC2046
 shut_down() {
 	quiet kill -TERM $(stopped_by_init "$1")
-	PATIENCE=90 await has_none "$1" "$2" || fail "$2 keeps $1 from shutting down"
+	TIMEOUT=90 await has_none "$1" "$2" || fail "$2 keeps $1 from shutting down"
 	quiet kill -KILL $(stopped_by_init "$1")
-	PATIENCE=30 await has_none "$1" . || fail "these hang on $1: $(ps -o stat,args -p "$(stopped_by_init "$1" | paste -sd,)")"
+	TIMEOUT=30 await has_none "$1" . || fail "these hang on $1: $(ps -o stat,args -p "$(stopped_by_init "$1" | paste -sd,)")"
 }
 has_none() { ! stopped_by_init "$1" | sed 's|.*|/proc/&/comm|' | xargs -r cat 2>/dev/null | grep -q "$2"; }
 stopped_by_init() {

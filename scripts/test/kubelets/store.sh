@@ -62,6 +62,6 @@ fetch() {
 		  containers: [{name: c, image: "localhost/busybox:rig", command: [sh, -c, 'cp /data/$2 /out/new && mv /out/new /out/$1'],
 		    volumeMounts: [{name: data, mountPath: /data}, {name: out, mountPath: /out}]}]}}
 	END
-	PATIENCE=400 await test -e "$RIG/fetched/$1" || fail "the claim $1 is not read: $(story)"
+	TIMEOUT=400 await test -e "$RIG/fetched/$1" || fail "the claim $1 is not read: $(story)"
 	quiet kubectl delete --wait=false "pod/$1" "pvc/$1"
 }

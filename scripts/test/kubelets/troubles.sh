@@ -87,7 +87,7 @@ lose_two() {
 	for i in "${lost[@]}"; do pause "${nodes[i]}"; done # Both end at the same moment.
 	for i in "${lost[@]}"; do scrap "$i"; done
 	for pod in "${@:2}"; do
-		PATIENCE=300 PAUSE=2 await names_rescue "$(volume_of "$pod")" || fail "health does not name the rescue of $pod: $(story)"
+		TIMEOUT=300 PAUSE=2 await names_rescue "$(volume_of "$pod")" || fail "health does not name the rescue of $pod: $(story)"
 		timeout 300 kubectl -n urbd exec deployment/urbd-csi-controller -- urbd-csi rescue "default/data-$pod" --yes || fail "the rescue of $pod: $(story)"
 	done
 	for pod in "${@:2}"; do writes "$pod"; done

@@ -45,7 +45,7 @@ rolled_out() {
 }
 
 health() { kubectl -n urbd exec deployment/urbd-csi-controller -- urbd-csi health --now 2>&1; }
-healthy() { PATIENCE=300 PAUSE=2 await quiet health || fail "the volumes stay unwell: $(story)"; }
+healthy() { TIMEOUT=300 PAUSE=2 await quiet health || fail "the volumes stay unwell: $(story)"; }
 
 # story: what a failure needs for its explanation.
 story() {
@@ -147,7 +147,7 @@ has_written() { # POD AFTER NOT_ON
 
 # writes POD [NOT_ON]: waits for a further record, from another node than NOT_ON.
 writes() {
-	PATIENCE=300 PAUSE=0.1 await has_written "$1" "$(number_of "$1")" "${2:-none}" || fail "$1 does not write: $(story)"
+	TIMEOUT=300 PAUSE=0.1 await has_written "$1" "$(number_of "$1")" "${2:-none}" || fail "$1 does not write: $(story)"
 }
 
 # judge POD [COMMAND...]: the volume has each answered record. Two writers would have given one number twice, each with its own node.

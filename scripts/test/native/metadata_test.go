@@ -121,7 +121,7 @@ func TestActivityLogIsResynced(t *testing.T) {
 	c.sameDisks()
 }
 
-// requireTally ends the test if the activity log of a disk's image has no tally.
+// requireTally ends the test if the activity log of a disk's image has no sequence number.
 func requireTally(t *testing.T, image string) {
 	t.Helper()
 	onDisk(t, image, func(f *os.File) error {
@@ -131,7 +131,7 @@ func requireTally(t *testing.T, image string) {
 		}
 		meta, err := mdfile.Open(mdfile.Place{Device: f, Placement: md.Internal, Capacity: uint64(info.Size())})
 		if err == nil && meta.Tally().Count == 0 {
-			t.Fatal("the activity log has no tally")
+			t.Fatal("the activity log has no sequence number")
 		}
 		return err
 	})

@@ -16,7 +16,7 @@ var jobs = []job{
 		commands:  []string{"go run ./scripts/test/fuzz -time $TIME -run $RUN"},
 	},
 	{
-		name: "storm", about: "real pairs and clusters while everything breaks; ONLY is pairs, clusters, planned, migrations, mistakes, sick, rot, advice or known",
+		name: "storm", about: "real pairs and clusters while everything breaks; ONLY is pairs, clusters, planned, migrations, mistakes, sick, corruption, advice or known",
 		variables: []variable{{"SECONDS", "600"}, {"SEED", ""}, {"ONLY", ""}, {"MISTAKE", ""}, {"KEEP", ""}, {"KNOWN", ""}},
 		commands: []string{storm + "URBD_STORM_ONLY=$ONLY URBD_STORM_MISTAKE=$MISTAKE URBD_STORM_KEEP=$KEEP URBD_STORM_KNOWN=$KNOWN " +
 			endlessTest + "-run ^TestStorm$ ./scripts/test/native/storm"},
@@ -116,7 +116,7 @@ var jobs = []job{
 		commands:  []string{"go run ./scripts/sim -checksum-images $IMAGES -cover"},
 	},
 	{
-		name: "checksum-lives", about: "lives of clusters and of pairs whose disks keep checksums and rot; FROM=0 takes fresh ones",
+		name: "checksum-lives", about: "lives of clusters and of pairs whose disks keep checksums and get corrupted; FROM=0 takes fresh ones",
 		variables: []variable{{"CLUSTERS", "2000"}, {"PAIRS", "1000"}, {"FROM", "1"}},
 		commands: []string{"go run ./scripts/sim -checksums -k -from $FROM -seeds $CLUSTERS -cluster",
 			"go run ./scripts/sim -checksums -k -from $FROM -seeds $PAIRS -full -level 124"},

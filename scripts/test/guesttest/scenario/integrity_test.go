@@ -45,13 +45,13 @@ func TestEcosystem_DMIntegrity(t *testing.T) {
 
 	rot(c.a, 3)
 	readsRight()
-	lab.Eventually(t, time.Minute, "the mend after an application's read", func() error { return readBlock(c.a, 3) })
+	lab.Eventually(t, time.Minute, "the repair after an application's read", func() error { return readBlock(c.a, 3) })
 
 	rot(c.b, 9)
 	text := c.a.RunFor(3*time.Minute, program("urbdadm"), "scrub", "r0")
 	t.Log(text)
 	if err := readBlock(c.b, 9); err != nil {
-		t.Errorf("the scrub has not mended the block: %v", err)
+		t.Errorf("the scrub has not repaired the block: %v", err)
 	}
 	readsRight()
 	// sameData would compare what lies below dm-integrity.

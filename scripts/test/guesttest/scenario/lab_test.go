@@ -25,7 +25,7 @@ func TestLab_CutAndMend(t *testing.T) {
 	b.Cut()
 	lab.Eventually(t, 30*time.Second, "silence after the cut", silent)
 	b.Mend()
-	lab.Eventually(t, 30*time.Second, "ping after mending", ping)
+	lab.Eventually(t, 30*time.Second, "ping after reconnecting", ping)
 	a.Unplug()
 	lab.Eventually(t, 30*time.Second, "silence without the cable", silent)
 	a.Plug()

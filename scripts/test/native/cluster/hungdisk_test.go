@@ -72,7 +72,7 @@ func TestHungDisk_OfThePrimaryComesBack(t *testing.T) {
 	setDiskFault(t, fault.DiskFault{}, a)
 	a.Daemon().AwaitLog("it is attached again after a pause")
 	if !isDiskless(a.Status()) || !wantsDiskBack(a) {
-		t.Fatalf("the disk does not wait for its comeback: %v", a.Status())
+		t.Fatalf("the disk does not wait for its reattach: %v", a.Status())
 	}
 	_, _ = a.Try("urbdadm", "detach", r0) // It may say that there is no disk.
 	if wantsDiskBack(a) {

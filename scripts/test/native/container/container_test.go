@@ -189,7 +189,7 @@ func TestEventsGoOn(t *testing.T) {
 		}
 	}
 	if code := brief.Wait(patience); code != 121 {
-		t.Errorf("without patience: exit code %d", code)
+		t.Errorf("without a timeout: exit code %d", code)
 	}
 
 	// A daemon that has nothing to take over sends no event by which it could be noticed.

@@ -8,7 +8,7 @@
 // from the seed, but the clock is real: the same seed breaks the same things, not at the same
 // request.
 //
-// In a pair the storm says which node is Primary (storm, break, planned and mend_test.go). In a
+// In a pair the storm says which node is Primary (storm, break, planned and repair_test.go). In a
 // cluster of three to five nodes a promoter on each node decides for itself:
 //
 //	cluster_test.go    the rounds, the comparison of the disks, and the verdict
@@ -22,9 +22,9 @@
 //	mistake_test.go    the mistakes of an administrator
 //	wrongdisk_test.go  those of them that are about lower disks
 //	advice_test.go     an operator who knows only health, and the test of its OK
-//	rot_test.go        blocks that rot at any moment, in pairs too
-//	rotjudge_test.go   what may become of them
-//	rotrounds_test.go  the rounds that have them
+//	corruption_test.go       blocks that rot at any moment, in pairs too
+//	corruptioncheck_test.go  what may become of them
+//	corruptionrounds_test.go the rounds that have them
 //	image_test.go      copies of lower disks
 //	promoter_test.go   the promoter, and the service that it starts
 //	ledger_test.go     every write, and the judge of every read

@@ -23,7 +23,7 @@ const perPair = time.Minute
 // pairs and clusters get two fifths of the time each, and advice gets the rest, unless URBD_STORM_ONLY names one part.
 // With "planned" the clusters see only planned work, with "migrations" only live migrations, and with "mistakes" only
 // the mistakes of an administrator. With "advice" an operator mends them who knows only "urbdadm health".
-// With "sick" each round has one fault that stays, and with "rot" blocks rot in each round.
+// With "sick" each round has one fault that stays, and with "corruption" blocks rot in each round.
 // With "known" it plays the steps that are known to lose data where the nodes keep no record.
 func TestStorm(t *testing.T) {
 	text := os.Getenv("URBD_STORM")
@@ -49,7 +49,7 @@ func TestStorm(t *testing.T) {
 		stormClusters(t, seed, d, (*cluster).makeMistake)
 	case "sick":
 		stormClusters(t, seed, d, (*cluster).staySick)
-	case "rot":
+	case "corruption":
 		stormClusters(t, seed, d, (*cluster).strikeBesideRot)
 	case "advice":
 		stormClusters(t, seed, d, (*cluster).neglectAndAdvise)
@@ -60,7 +60,7 @@ func TestStorm(t *testing.T) {
 		t.Run("clusters", func(t *testing.T) { stormClusters(t, seed, d*2/5, (*cluster).strikeOrWork) })
 		t.Run("advice", func(t *testing.T) { stormClusters(t, seed, d/5, (*cluster).neglectAndAdvise) })
 	default:
-		t.Fatalf("ONLY=%s: say pairs, clusters, planned, migrations, mistakes, sick, rot, advice or known", only)
+		t.Fatalf("ONLY=%s: say pairs, clusters, planned, migrations, mistakes, sick, corruption, advice or known", only)
 	}
 }
 

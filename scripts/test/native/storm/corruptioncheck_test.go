@@ -36,7 +36,7 @@ const (
 	served = "served"
 	copied = "copied"
 
-	mended    = "mended"
+	mended    = "repaired"
 	asFinding = "a finding"
 	asSaved   = "a saved block"
 )
@@ -112,7 +112,7 @@ func (x *rot) verdict(end string, present excuse) error {
 		}
 	}
 	if end == asFinding && present == noExcuse {
-		return errors.New("it has not been mended, although its checksum was stored")
+		return errors.New("it has not been repaired, although its checksum was stored")
 	}
 	return nil
 }
@@ -162,7 +162,7 @@ func (p *plot) judge(primary *native.Node, minor int, write writer, counts tally
 		b.rot = nil
 	}
 	if int(scrub.Left) != differing || int(scrub.Mended) > wrongBefore {
-		all = append(all, fmt.Errorf("%d blocks were rotten and %d still differ, but the scrub says %+v", wrongBefore, differing, scrub))
+		all = append(all, fmt.Errorf("%d blocks were corrupt and %d still differ, but the scrub says %+v", wrongBefore, differing, scrub))
 		for _, left := range scrub.Blocks {
 			for _, n := range disks {
 				all = append(all, fmt.Errorf("%s has %x... at offset %d", n.Name, n.BlockOnDisk(0, int64(left.Offset))[:24], left.Offset))
@@ -184,7 +184,7 @@ func (p *plot) judgeBlock(b *plotBlock, wrong []*native.Node, disks int, counts 
 	x := b.rot
 	if x == nil {
 		if len(wrong) > 0 {
-			return fmt.Errorf("it has changed on %s, and has not rotted", wrong[0].Name)
+			return fmt.Errorf("it has changed on %s, and was not corrupted", wrong[0].Name)
 		}
 		return nil
 	}
@@ -206,19 +206,19 @@ func (p *plot) judgeBlock(b *plotBlock, wrong []*native.Node, disks int, counts 
 			err = errors.New("it was served and then overwritten, and health names no saved copy")
 		}
 	}
-	counts["rot: blocks that rotted"]++
+	counts["corruption: blocks"]++
 	for name := range x.beside {
-		counts["rot: rotten beside "+name]++
+		counts["corruption: beside "+name]++
 	}
 	if end == mended {
-		counts["rot: mended"]++
+		counts["corruption: repaired"]++
 	} else {
-		counts[fmt.Sprintf("rot: ended as %s, %s", end, why)]++
+		counts[fmt.Sprintf("corruption: ended as %s, %s", end, why)]++
 	}
 	for _, way := range []string{served, copied} {
-		counts[fmt.Sprintf("rot: %s, %s", way, noExcuse)] += 0
+		counts[fmt.Sprintf("corruption: %s, %s", way, noExcuse)] += 0
 		if why, has := x.escapes[way]; has {
-			counts[fmt.Sprintf("rot: %s, %s", way, why)]++
+			counts[fmt.Sprintf("corruption: %s, %s", way, why)]++
 		}
 	}
 	if err = errors.Join(err, x.verdict(end, why)); err != nil {
@@ -279,7 +279,7 @@ func scrubbed(n *native.Node) error {
 func falseAlarms(nodes []*native.Node, counts tally) (all error) {
 	for _, n := range nodes {
 		count, err := n.TakeMismatches()
-		counts["rot: mismatches in the logs"] += count
+		counts["corruption: mismatches in the logs"] += count
 		all = errors.Join(all, err)
 	}
 	return all

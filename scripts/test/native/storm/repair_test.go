@@ -31,7 +31,7 @@ const equalWithin = 60 * time.Second
 // mend repairs all, as an administrator does, until both nodes are equal and the load runs.
 func (s *storm) mend() {
 	s.t.Helper()
-	s.step("mend")
+	s.step("repair")
 	for i, n := range s.c.Nodes {
 		n.Wire().Set(fault.Line{}, fault.Line{})
 		s.setDisk(i, fault.DiskFault{})

@@ -216,7 +216,7 @@ func (p *plot) plant(n *native.Node) {
 		x.beside["a write of one sector"] = true
 	}
 	b.rot = x
-	x.note("it rots on %s (to zeroes: %v, checksum stored: %v)", n.Name, bytes.Equal(x.data, zeroes), b.isStored)
+	x.note("it is corrupted on %s (to zeroes: %v, checksum stored: %v)", n.Name, bytes.Equal(x.data, zeroes), b.isStored)
 	n.ExpectMismatches(b.at, blockSize)
 	store, err := os.OpenFile(n.Disk(0).Fault().Store(), os.O_WRONLY, 0)
 	if err == nil {

@@ -52,7 +52,7 @@ func (s *storm) beginRot() {
 	if s.isRotting = hasChecksums() && s.r.IntN(4) > 0; !s.isRotting {
 		return
 	}
-	s.step("blocks rot from now on")
+	s.step("blocks are corrupted from now on")
 	if err := s.plot.begin(s.c.Nodes, s.writePlot); err != nil {
 		s.t.Fatal(err)
 	}
@@ -92,7 +92,7 @@ func (s *storm) judgeRot() {
 		return
 	}
 	s.stopLoad()
-	s.step("the rot is judged")
+	s.step("the corruption is checked")
 	s.isRotting = false
 	if err := s.plot.judge(s.node(s.primary), native.Minor(s.primary, 0), s.writePlot, s.tally); err != nil {
 		s.t.Fatal(err)
@@ -137,7 +137,7 @@ var crashes = []func(*strike){(*strike).crash, (*strike).crashAll, (*strike).pow
 // strikeBesideRot is a round in which blocks rot. Half of these have a single crash, and the others strikes of all kinds.
 func (c *cluster) strikeBesideRot() {
 	r := rand.New(rand.NewPCG(c.seed, uint64(c.round)))
-	c.note("blocks rot from now on")
+	c.note("blocks are corrupted from now on")
 	if err := c.plot.begin(nodesOf(c.disks), c.writePlot); err != nil {
 		c.fail("%v", err)
 		return
