@@ -5,7 +5,7 @@ go 1.27.0
 require (
 	github.com/container-storage-interface/spec v1.14.0
 	github.com/kubernetes-csi/csi-test/v5 v5.7.0
-	github.com/moby/sys/mountinfo v0.8.0
+	github.com/moby/sys/mountinfo v0.8.1
 	github.com/onsi/ginkgo/v2 v2.40.4
 	github.com/onsi/gomega v1.47.9
 	github.com/prometheus/client_golang v1.25.0
