@@ -9,8 +9,8 @@ import "encoding/binary"
 // ring is made anew, so it never goes down unless the disk is set back to an older image. The zero value says
 // that nobody has counted.
 type Tally struct {
-	Disk  uint64 // A random number that was drawn when the counting began.
-	Count uint64
+	Disk  uint64 `json:"Disk"` // A random number that was drawn when the counting began.
+	Count uint64 `json:"Count"`
 }
 
 // IsBehind reports whether both tallies are of the same disk, and t is the earlier one.

@@ -22,7 +22,7 @@ func TestReadTally(t *testing.T) {
 		want   Tally
 	}{
 		{"a ring that DRBD wrote", [][]byte{transaction(Tally{}), initialised(Tally{})}, Tally{}},
-		{"the first transactions with a tally", [][]byte{transaction(Tally{7, 2}), transaction(Tally{7, 1}), initialised(Tally{})}, Tally{7, 2}},
+		{"the first transactions with a sequence number", [][]byte{transaction(Tally{7, 2}), transaction(Tally{7, 1}), initialised(Tally{})}, Tally{7, 2}},
 		{"a ring that is half made anew", [][]byte{transaction(Tally{7, 4}), initialised(Tally{7, 5})}, Tally{7, 5}},
 		{"DRBD has written since", [][]byte{transaction(Tally{}), initialised(Tally{7, 5})}, Tally{7, 5}},
 		{"a torn transaction", [][]byte{transaction(Tally{7, 4}), tornBlock}, Tally{7, 4}},
@@ -33,7 +33,7 @@ func TestReadTally(t *testing.T) {
 			area = append(area, block...)
 		}
 		if got := ReadTally(area); got != c.want {
-			t.Errorf("%s: the tally is %v, want %v", c.name, got, c.want)
+			t.Errorf("%s: the sequence number is %v, want %v", c.name, got, c.want)
 		}
 	}
 }

@@ -129,7 +129,7 @@ func TestTally(t *testing.T) {
 		}
 		want := tally{ofData: counts[1] + counts[discarded-1], ofZeroes: counts[ofZeroes], lacking: counts[lacking], discarded: counts[discarded]}
 		if got := tallyOf(page); got != want {
-			t.Fatalf("round %d: the tally is %+v, want %+v", round, got, want)
+			t.Fatalf("round %d: the counts are %+v, want %+v", round, got, want)
 		}
 	}
 }

@@ -42,7 +42,7 @@ func TestDiskOfRelease05(t *testing.T) {
 	}
 	d.blocks[0][0]++
 	if r := d.do(t, Read, 0, blockOf(0)); r.Errno != ErrnoMismatch {
-		t.Errorf("a rotten block is read with errno %d", r.Errno)
+		t.Errorf("a corrupt block is read with errno %d", r.Errno)
 	}
 	if r := d.do(t, Survey, RegionBytes, nil); r.Pages&1 == 0 || d.g.Stats().Damaged != 0 {
 		t.Errorf("the region that was open: %+v, %+v", r, d.g.Stats())

@@ -152,7 +152,7 @@ func TestSumsOutlastEvictionsAndAnAttach(t *testing.T) {
 		}
 		d.blocks[i*step+BlockBytes+1024][5]++
 		if r := d.do(t, Read, i*step+512, make([]byte, BlockBytes)); r.Errno != ErrnoMismatch {
-			t.Fatalf("place %d: a read that touches a rotten block has errno %d", i, r.Errno)
+			t.Fatalf("place %d: a read that touches a corrupt block has errno %d", i, r.Errno)
 		}
 	}
 	for off := uint64(0); off < p.Start; off += RegionBytes {
@@ -202,7 +202,7 @@ func TestARegionClosesSoonWhereNoOtherCopyWouldCount(t *testing.T) {
 	d.blocks[512][7]++
 	d.attach(p)
 	if r := d.do(t, Read, 0, blockOf(0)); r.Errno != ErrnoMismatch {
-		t.Fatalf("a crash a minute after the last write lets rot through: errno %d", r.Errno)
+		t.Fatalf("a crash a minute after the last write lets corruption through: errno %d", r.Errno)
 	}
 }
 

@@ -116,7 +116,7 @@ type reactor struct {
 	starved  starved // The disk operations that wait for a buffer.
 	views    *views  // It is nil while no view is open.
 	resizes  int     // How many resizes have not been answered yet.
-	sums     sums
+	sums     digestFuncs
 	scratch  [wire.MaxDigest]byte               // Holds the digest that inspect computes.
 	replies  map[uint64]func(replication.Reply) // Who waits for the answer, by the ID of the command.
 	lastCmd  uint64

@@ -25,7 +25,7 @@ type lookState struct {
 // Look carries out a look at a volume, as mend.Volume describes it.
 func (e *Engine) Look(ctx context.Context, vol int, r look.Request, data []byte) (look.Result, error) {
 	if (r.Kind == look.Data || r.Expected != nil) && (len(data) != int(r.Bytes) || len(data) == 0 || r.Bytes > r.Kind.MostBytes()) {
-		panic(fmt.Sprintf("engine: %d bytes of data for a look at %d", len(data), r.Bytes))
+		panic(fmt.Sprintf("engine: %d bytes of data for a comparison of %d", len(data), r.Bytes))
 	}
 	if r.Expected != nil {
 		return e.replace(ctx, vol, r, append([]byte(nil), data...))

@@ -27,17 +27,17 @@ import (
 // crash of the machine ends the block device too.
 type Notebook struct {
 	mem     []byte
-	live    []note   // The requests that this engine holds, by place and tag.
-	carried []note   // Requests that a dead engine held, and that have not come again yet.
-	left    int      // How many entries of carried are in use.
-	vols    []uint16 // The number of the volume at each place.
+	live    []requestEntry // The requests that this engine holds, by place and tag.
+	carried []requestEntry // Requests that a dead engine held, and that have not come again yet.
+	left    int            // How many entries of carried are in use.
+	vols    []uint16       // The number of the volume at each place.
 	depth   int
 	shown   []shownNote
-	unseen  []uint64     // Shown.Unseen of each entry of shown. These follow shown in the file.
-	writes  []writesNote // The unstable writes of each entry of shown.
-	doubted []uint32     // The number plus 1 of each volume whose data may have lost a cache. A free entry is 0.
-	taking  *note        // The entry of live that is between begin and taken.
-	copies  noteCopies   // They guard shown, unseen, writes and doubted.
+	unseen  []uint64      // Shown.Unseen of each entry of shown. These follow shown in the file.
+	writes  []writesNote  // The unstable writes of each entry of shown.
+	doubted []uint32      // The number plus 1 of each volume whose data may have lost a cache. A free entry is 0.
+	taking  *requestEntry // The entry of live that is between begin and taken.
+	copies  noteCopies    // They guard shown, unseen, writes and doubted.
 }
 
 // shownNote records in the file what applications saw of a volume.
@@ -67,8 +67,8 @@ type writesNote struct {
 	added    uint8  // 1 for Shown.Added.
 }
 
-// note is one request in the file.
-type note struct {
+// requestEntry is one request in the file.
+type requestEntry struct {
 	sector uint64
 	bytes  uint32
 	vol    uint16
@@ -76,13 +76,13 @@ type note struct {
 	deaths uint8 // How many engines have died while they held the request.
 }
 
-var _ [16]byte = [unsafe.Sizeof(note{})]byte{}
+var _ [16]byte = [unsafe.Sizeof(requestEntry{})]byte{}
 
 // fatal is the number of engines that may die with a request before it is failed.
 const fatal = 2
 
 // same tells whether two notes are of the same request.
-func (x note) same(y note) bool {
+func (x requestEntry) same(y requestEntry) bool {
 	x.deaths, y.deaths = 0, 0
 	return x == y
 }
@@ -92,11 +92,11 @@ func (x note) same(y note) bool {
 func OpenNotebook(path string, volumes, depth int, crashed bool) (*Notebook, error) {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
-		return nil, fmt.Errorf("request notebook: %w", err)
+		return nil, fmt.Errorf("request journal: %w", err)
 	}
 	slots := volumes * depth
 	notes := volumes * int(unsafe.Sizeof(shownNote{}))
-	unseenAt := notes + 2*slots*int(unsafe.Sizeof(note{}))
+	unseenAt := notes + 2*slots*int(unsafe.Sizeof(requestEntry{}))
 	writesAt := unseenAt + volumes*8
 	doubtedAt := writesAt + volumes*int(unsafe.Sizeof(writesNote{}))
 	copiesAt := doubtedAt + volumes*4
@@ -104,13 +104,13 @@ func OpenNotebook(path string, volumes, depth int, crashed bool) (*Notebook, err
 	size := copiesAt + copiesSize(guarded)
 	copied, isLost := readCopies(f, guarded)
 	if err := f.Truncate(int64(size)); err != nil {
-		return nil, errors.Join(fmt.Errorf("request notebook: %w", err), f.Close())
+		return nil, errors.Join(fmt.Errorf("request journal: %w", err), f.Close())
 	}
 	mem, err := unix.Mmap(int(f.Fd()), 0, size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED|unix.MAP_POPULATE)
 	if err := errors.Join(err, f.Close()); err != nil {
-		return nil, fmt.Errorf("map request notebook %s: %w", path, err)
+		return nil, fmt.Errorf("map request journal %s: %w", path, err)
 	}
-	all := unsafe.Slice((*note)(unsafe.Pointer(&mem[notes])), 2*slots)
+	all := unsafe.Slice((*requestEntry)(unsafe.Pointer(&mem[notes])), 2*slots)
 	n := &Notebook{mem: mem, live: all[:slots], carried: all[slots:], depth: depth,
 		shown:   unsafe.Slice((*shownNote)(unsafe.Pointer(&mem[0])), volumes),
 		unseen:  unsafe.Slice((*uint64)(unsafe.Pointer(&mem[unseenAt])), volumes),
@@ -141,7 +141,7 @@ func (n *Notebook) blame() {
 
 // carry keeps x until the request comes again. If there is no room, x is dropped; this is not worth an
 // error.
-func (n *Notebook) carry(x note) {
+func (n *Notebook) carry(x requestEntry) {
 	for i := range n.carried {
 		if n.carried[i].op == 0 {
 			n.carried[i] = x
@@ -172,7 +172,7 @@ func (n *Notebook) begin(place int, vol uint16, r *Request) bool {
 	if place < 0 || int(r.Tag) >= n.depth {
 		return true
 	}
-	x := note{sector: uint64(r.Sector), bytes: r.Bytes, vol: vol, op: uint8(r.Op) + 1}
+	x := requestEntry{sector: uint64(r.Sector), bytes: r.Bytes, vol: vol, op: uint8(r.Op) + 1}
 	if n.left > 0 {
 		x.deaths = n.recall(x)
 	}
@@ -194,17 +194,17 @@ func (n *Notebook) blameOnlyTaken() {
 		return
 	}
 	guilty := *n.taking
-	*n.taking = note{}
+	*n.taking = requestEntry{}
 	n.clearLive()
 	*n.taking = guilty
 }
 
 // recall returns how many engines have died with the request x, and removes x from carried.
-func (n *Notebook) recall(x note) uint8 {
+func (n *Notebook) recall(x requestEntry) uint8 {
 	for i := range n.carried {
 		if c := &n.carried[i]; c.same(x) {
 			deaths := c.deaths
-			*c = note{}
+			*c = requestEntry{}
 			n.left--
 			return deaths
 		}

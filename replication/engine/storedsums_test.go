@@ -83,7 +83,7 @@ func TestSums_OutlastADetach(t *testing.T) {
 	check(t, v.e.DetachDisk(background(t), 0))
 	v.attach()
 	if err := v.read(); !errors.Is(err, unix.EILSEQ) {
-		t.Fatalf("the read of a rotten block: %v", err)
+		t.Fatalf("the read of a corrupt block: %v", err)
 	}
 	check(t, v.e.StopSums(background(t), 0))
 	check(t, v.read())

@@ -40,7 +40,7 @@ func TestGoldenSeal(t *testing.T) {
 		t.Errorf("decoded %+v, %v", got, err)
 	}
 	if all := reservedBytes(block); be.Uint32(all[252:]) == max(crc32.ChecksumIEEE(all[:252]), 1) {
-		t.Error("urbd 0.4 would take the seal for findings")
+		t.Error("urbd 0.4 would take the epoch for findings")
 	}
 }
 
@@ -50,7 +50,7 @@ func TestSealIsLostWithAnyReservedByte(t *testing.T) {
 		for i := range peerReservedBytes {
 			reservedOfPeer(block, node)[i] ^= 1
 			if got, err := Decode(block); err != nil || got.Seal != NoSeal || got.Findings != (Findings{}) {
-				t.Fatalf("byte %d of record %d: seal %x, findings %x, %v", i, node, got.Seal, got.Findings, err)
+				t.Fatalf("byte %d of record %d: epoch %x, findings %x, %v", i, node, got.Seal, got.Findings, err)
 			}
 			reservedOfPeer(block, node)[i] ^= 1
 		}
@@ -63,12 +63,12 @@ func TestSealAndFindingsShareTheRoom(t *testing.T) {
 	copy(room, bytes.Repeat([]byte{0xff}, len(room)))
 	sb.Encode(block)
 	if got, _ := Decode(block); got != sb {
-		t.Errorf("findings that fill their room are decoded as %x, with the seal %x", got.Findings, got.Seal)
+		t.Errorf("findings that fill their room are decoded as %x, with the epoch %x", got.Findings, got.Seal)
 	}
 	sb.Findings[len(room)] = 1 // They are from before the seal.
 	sb.Encode(block)
 	if got, _ := Decode(block); got.Seal != sb.Seal || got.Findings != (Findings{}) || !got.LastUsedByUrbd {
-		t.Errorf("findings that do not fit are decoded as %x, with the seal %x", got.Findings, got.Seal)
+		t.Errorf("findings that do not fit are decoded as %x, with the epoch %x", got.Findings, got.Seal)
 	}
 }
 
@@ -78,6 +78,6 @@ func TestDeclinedSealIsStoredAsZero(t *testing.T) {
 	sb.Seal = SealDeclined
 	sb.Encode(block)
 	if got, err := Decode(block); err != nil || got != sb || be.Uint64(reservedBytes(block)) != 0 {
-		t.Errorf("the reserved bytes %x give the seal %x, %v", reservedBytes(block), got.Seal, err)
+		t.Errorf("the reserved bytes %x give the epoch %x, %v", reservedBytes(block), got.Seal, err)
 	}
 }

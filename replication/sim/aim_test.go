@@ -33,9 +33,9 @@ func TestAimedLives(t *testing.T) {
 			}
 		}
 	}
-	t.Logf("%d troubles of aimed lives and %d of the others came within 0.2 ms of a change", hits[true], hits[false])
+	t.Logf("%d troubles of aimed runs and %d of the others came within 0.2 ms of a change", hits[true], hits[false])
 	if hits[true] < 2*hits[false] || errandsDone == 0 {
-		t.Errorf("%d aimed troubles and %d others met a change, and %d errands were done", hits[true], hits[false], errandsDone)
+		t.Errorf("%d aimed troubles and %d others met a change, and %d one-off jobs were done", hits[true], hits[false], errandsDone)
 	}
 }
 

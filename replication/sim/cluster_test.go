@@ -36,8 +36,8 @@ func TestClusterFirstSync(t *testing.T) {
 }
 
 var (
-	clusterSeeds = stdflag.Uint64("cluster.seeds", 0, "how many clusters each test lives, if not its own number")
-	clusterSeed  = stdflag.Uint64("cluster.seed", 0, "live this cluster alone, from 1 on, and trace it")
+	clusterSeeds = stdflag.Uint64("cluster.seeds", 0, "how many clusters each test simulates, if not its own number")
+	clusterSeed  = stdflag.Uint64("cluster.seed", 0, "simulate this cluster alone, from 1 on, and trace it")
 )
 
 // forSeeds lives a story in clusters of three, in sync, whose first node is Primary.

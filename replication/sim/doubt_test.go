@@ -12,7 +12,7 @@ import (
 
 const (
 	inDoubt      = 40
-	rotGetsPast  = "checksums: rot gets past, and no good copy is in reach"
+	rotGetsPast  = "checksums: corruption gets past, and no good copy is in reach"
 	copyIsTaken  = "checksums: a block is taken from the target of a resync"
 	pagesAreKept = 65 * Second // The pages of all earlier writes are stored by then.
 )
@@ -67,8 +67,8 @@ func (s *stage) hasNoRot() {
 	}
 	s.ends(s.submit(nA, replication.OpRead, inDoubt), 0)
 	s.Run(10 * Second)
-	s.expect(s.Cover[rotGetsPast] == 0, "rot has left a disk")
-	s.expect(len(s.vol(nA).disk.rotten)+len(s.vol(nB).disk.rotten) == 0, "the rot is not mended")
+	s.expect(s.Cover[rotGetsPast] == 0, "corruption has left a disk")
+	s.expect(len(s.vol(nA).disk.rotten)+len(s.vol(nB).disk.rotten) == 0, "the corruption is not repaired")
 }
 
 // resumesBesidePeer promotes A again after the handshake with B, as its daemon does.

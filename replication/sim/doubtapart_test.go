@@ -48,7 +48,7 @@ func (s *stage) readsDuringResync() {
 	s.await("a resync", isRunning)
 	s.ends(s.submit(nA, replication.OpRead, inDoubt), 0)
 	s.expect(isRunning(), "the resync has ended too early")
-	s.expect(s.Cover[rotGetsPast] == 0, "rot is served")
+	s.expect(s.Cover[rotGetsPast] == 0, "corruption is served")
 }
 
 func TestPrimaryAsksItsTargetAboutACleanBlock(t *testing.T) {
@@ -176,7 +176,7 @@ func TestResyncSpreadsNoRotWhileAThirdDiskIsAway(t *testing.T) {
 		s.rotsInDoubt(nA)
 		s.start(nB)
 		s.are(state.UpToDate, nB)
-		s.expect(s.Cover[rotGetsPast] == 0, "rot is sent")
+		s.expect(s.Cover[rotGetsPast] == 0, "corruption is sent")
 		s.healAll()
 		s.hasNoRot()
 	}, suspending, allKeepSums)
@@ -269,7 +269,7 @@ func TestServerAsksItsTargetAboutACleanBlock(t *testing.T) {
 		s.await("a resync", isRunning)
 		s.ends(s.submit(nC, replication.OpRead, inDoubt), 0)
 		s.expect(isRunning(), "the resync has ended too early")
-		s.expect(s.Cover[rotGetsPast] == 0, "rot is served")
+		s.expect(s.Cover[rotGetsPast] == 0, "corruption is served")
 		s.secondary(nC)
 		s.hasNoRot()
 	}, majority, clients(nC), roomElsewhere, slowly, allKeepSums)
@@ -492,7 +492,7 @@ func TestCleanBlockInDoubtIsNotOwedToAThirdDisk(t *testing.T) {
 		before := s.Cover[rotGetsPast]
 		s.healAll()
 		s.are(state.UpToDate, nC)
-		s.expect(s.Cover[rotGetsPast] == before, "the rot of A is sent to C")
+		s.expect(s.Cover[rotGetsPast] == before, "the corruption of A is sent to C")
 	})
 }
 

@@ -49,7 +49,7 @@ func TestBlockInDoubtIsAGuess(t *testing.T) {
 		}
 		s.healAll()
 		s.isWhole()
-		s.expect(s.Cover[rotGetsPast] > 0, "the story does not send the rot")
+		s.expect(s.Cover[rotGetsPast] > 0, "the story does not send the corruption")
 		s.expect(isNamed, "the target would not save the block")
 	}, majority, clients(nC), roomElsewhere, slowly, allKeepSums)
 }

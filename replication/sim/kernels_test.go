@@ -17,7 +17,7 @@ func TestKernelLivesAreJudgedByDRBDsPromise(t *testing.T) {
 		if l.Fail != nil {
 			t.Errorf("seed %d: %s", c.seed, l.Fail.What)
 		} else if l.Cover[c.meets] == 0 {
-			t.Errorf("seed %d no longer meets %q; choose a life that does", c.seed, c.meets)
+			t.Errorf("seed %d no longer meets %q; choose a run that does", c.seed, c.meets)
 		}
 	}
 }

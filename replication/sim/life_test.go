@@ -45,7 +45,7 @@ func TestClusterRegressions(t *testing.T) {
 		35002292: "a candidate died after its first record, and the Primary that it had replaced was never demoted",
 		36000718: "a Primary that had been replaced ended the record, and went on",
 		31000353: "two nodes that discarded newer data kept each other from the resync",
-		31001752: "a promotion that failed raised an excused disk",
+		31001752: "a promotion that failed raised an excluded disk",
 		31002374: "a write was answered by the ack of a disk that the new generation had left behind",
 		32002446: "an Outdated server was not raised for a client whose engine had been replaced",
 	} {
@@ -74,11 +74,11 @@ func TestLatestClusterRegressions(t *testing.T) {
 func TestLaterClusterRegressions(t *testing.T) {
 	for seed, what := range map[uint64]string{
 		61000169: "the simulator's: a Primary that was overtaken while its daemon restarted was never demoted",
-		64000583: "a report overtook a disk's standing, and the record was ended for want of a current disk",
+		64000583: "a report overtook a disk's peer report, and the record was ended for want of a current disk",
 		64001162: "suspended requests slowed down the resync that they waited for",
 		71007886: "the simulator's: a candidate was cut off before it could withdraw, and the former Primary was never demoted",
 		72001301: "one of two Primaries took term after term while it had reports of a majority, but no quorum",
-		72003083: "a disk's standing was older than its report, and the record was ended for want of a current disk",
+		72003083: "a disk's peer report was older than its report, and the record was ended for want of a current disk",
 		72003565: "requests that waited for the next engine slowed down the resync that the engine waited for",
 		72003850: "a new disk took a peer that was removed for a moment for forgotten, and ended the record",
 		72005162: "the simulator's: the only voter lost its vote, which the promise does not allow for",

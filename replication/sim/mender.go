@@ -55,7 +55,7 @@ func sumOfLook(values []uint64) []byte {
 	return sum[:]
 }
 
-var errJobEnded = errors.New("the life has ended")
+var errJobEnded = errors.New("the run has ended")
 
 // job is work of a daemon on the copies of a volume.
 type job struct {
@@ -107,7 +107,7 @@ func (v *Volume) look(r look.Request, data []byte, then func(look.Result)) {
 		n.replacing = &replacement{mem: valuesOf(data), written: func(errno int32) {
 			n.replacing = nil
 			if errno != 0 {
-				n.w.Cover["the write of a mend fails"]++
+				n.w.Cover["the write of a repair fails"]++
 				then(look.Result{Outcome: look.Dropped})
 				return
 			}

@@ -18,7 +18,7 @@ import (
 type outOfScope string
 
 const (
-	twoPrimariesWithoutRecord outOfScope = "a life ended early: two Primaries are allowed, and the record was lost"
+	twoPrimariesWithoutRecord outOfScope = "a run ended early: two Primaries are allowed, and the record was lost"
 )
 
 // partnership is what is known of a Primary that has worked beside another one since its promotion.

@@ -39,7 +39,7 @@ var carelessTroubles = []struct {
 	{"link reset", func(s *carelessLife, n *Node) { s.linkOf(n, s.peerOf(n)).Reset() }},
 	{"link lost at one end", func(s *carelessLife, n *Node) { s.linkOf(n, s.peerOf(n)).loseAt(n) }},
 	{"network healed", func(s *carelessLife, _ *Node) { s.healAll() }},
-	{"all mended", func(s *carelessLife, _ *Node) { s.mend() }},
+	{"all repaired", func(s *carelessLife, _ *Node) { s.mend() }},
 	{"node killed", func(_ *carelessLife, n *Node) { n.Kill(false) }},
 	{"power cut", func(_ *carelessLife, n *Node) { n.Kill(true) }},
 	{"slow disk", func(s *carelessLife, n *Node) { n.vols[0].disk.stick(s.dice.Between(1e6, 3*Second)) }},

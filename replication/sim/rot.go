@@ -54,7 +54,7 @@ func (d *Disk) addRot(from unit.Sector, data []uint64) {
 func (w *World) wouldSpreadRot(copies []look.Copy, winner []uint64) bool {
 	isExcused := slices.ContainsFunc(winner, isRotten) && !mend.Block{Copies: copies}.Differs()
 	if isExcused {
-		w.Cover["the only readable copy is rotten"]++
+		w.Cover["the only readable copy is corrupt"]++
 	}
 	return isExcused
 }
@@ -160,7 +160,7 @@ func (s *saga) scrubWholeCluster() {
 	}
 	for _, v := range disks {
 		if len(v.disk.rotten) > 0 || len(v.disk.unreadable) > 0 || v.Disk() != state.UpToDate {
-			s.failf("after a scrub the disk of node %d is %v, with rot %x and bad sectors %v\n%s", v.n.ID, v.Disk(), v.disk.rotten, v.disk.unreadable, s.Dump())
+			s.failf("after a scrub the disk of node %d is %v, with corruption %x and bad sectors %v\n%s", v.n.ID, v.Disk(), v.disk.rotten, v.disk.unreadable, s.Dump())
 		}
 	}
 	s.Cover["a whole cluster is scrubbed"]++

@@ -113,7 +113,7 @@ func TestResyncWaitsAtALostBlockWithoutReadingItAllTheTime(t *testing.T) {
 		s.expect(s.peer(nB, nA).OutOfSync == unit.SectorsPerBit && s.vol(nB).Disk() == state.Inconsistent, "more than the lost block is left")
 		s.expect(s.Cover["error of bad sectors, read"] < 60, "the bad sector was read %d times", s.Cover["error of bad sectors, read"])
 		j := s.vol(nA).scrub(blockRange(20, 1), func(mend.Block) mend.Policy { return mend.Policy{} })
-		s.await("a mend", func() bool { return j.isDone })
+		s.await("a repair", func() bool { return j.isDone })
 		s.expect(s.vol(nB).Disk() == state.Inconsistent, "the block was given up without an order")
 		s.write(nA, 20, 1)
 		s.are(state.UpToDate, nA, nB)
@@ -156,10 +156,10 @@ func TestCrashDoesNotSpreadWhatAScrubHasFound(t *testing.T) {
 		}
 		s.restartAll()
 		s.are(state.UpToDate, nA, nB, nC)
-		s.expect(s.vol(nB).disk.now.data[5*unit.SectorsPerBit] == good && s.vol(nC).disk.now.data[5*unit.SectorsPerBit] == good, "the rot has spread")
+		s.expect(s.vol(nB).disk.now.data[5*unit.SectorsPerBit] == good && s.vol(nC).disk.now.data[5*unit.SectorsPerBit] == good, "the corruption has spread")
 		s.primary(nA)
 		j := s.vol(nA).scrub(blockRange(0, 64), func(mend.Block) mend.Policy { return repairs })
-		s.await("a mend", func() bool { return j.isDone })
+		s.await("a repair", func() bool { return j.isDone })
 	}, majority, mending)
 }
 
@@ -201,7 +201,7 @@ func TestOnlyTheOnlyPrimaryMends(t *testing.T) {
 			}
 			var err error
 			j := s.vol(nB).withCopies(func(ctx context.Context, v mend.Volume) { _, err = v.Mend(ctx, report.Blocks[0], repairs) })
-			s.await("a mend", func() bool { return j.isDone })
+			s.await("a repair", func() bool { return j.isDone })
 			s.expect(errors.Is(err, mend.ErrNotPrimary) == (primary != nB) && (len(s.vol(nC).disk.rotten) == 0) == (primary == nB), "Primary %d: %v", primary, err)
 		}
 	}, majority, mending)

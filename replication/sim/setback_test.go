@@ -269,15 +269,15 @@ func TestTallyOutlastsPowerCutsDuringAnAttach(t *testing.T) {
 				dev := newImage(v.metaBase(), slices.Clone(v.meta.now.meta))
 				f := open(dev)
 				want := f.Tally()
-				s.expect(want.Disk != 0, "the disk has no tally")
+				s.expect(want.Disk != 0, "the disk has no sequence number")
 				dev.synced = func() {
 					for range 50 {
 						got := open(newImage(dev.base, dev.torn(&dice))).Tally()
-						s.expect(got == want, "a power cut leaves the tally %v, want %v", got, want)
+						s.expect(got == want, "a power cut leaves the sequence number %v, want %v", got, want)
 					}
 				}
 				_, err := f.ApplyAL()
-				s.expect(err == nil && f.Tally() == want, "the attach leaves the tally %v, want %v (%v)", f.Tally(), want, err)
+				s.expect(err == nil && f.Tally() == want, "the attach leaves the sequence number %v, want %v (%v)", f.Tally(), want, err)
 			}, twoExtents)
 		})
 	}

@@ -105,7 +105,7 @@ func (s *saga) lateErrorChapter() {
 	scrub, isBusy := &job{isDone: true}, s.dice.Chance(0.7)
 	for end := s.now + mendedWithin; len(d.unreadable) > 0 || !scrub.isDone; s.Run(s.dice.Between(Second, 5*Second)) {
 		if s.now > end {
-			s.failf("a sector of node %d that is slow to fail is not mended\n%s", x.ID, s.Dump())
+			s.failf("a sector of node %d that is slow to fail is not repaired\n%s", x.ID, s.Dump())
 		}
 		if scrub.isDone {
 			scrub = p.vols[vol].scrub(mend.Range{Offset: from.Bytes(), Bytes: uint32(min(around, s.Conf.Sectors-from).Bytes())}, onlyUnreadable)
@@ -114,7 +114,7 @@ func (s *saga) lateErrorChapter() {
 			s.writesWithin(limit, []*Node{p}, "a bad sector is slow to fail")
 		}
 	}
-	s.Cover["a sector that is slow to fail is mended"]++
+	s.Cover["a sector that is slow to fail is repaired"]++
 	s.Run(max(d.stuck-s.now, 0) + d.retries)
 	d.retries = 0
 	s.repair()

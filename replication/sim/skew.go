@@ -26,7 +26,7 @@ func skewedMix(seed uint64) mix {
 	m := mix{pauses: even.pauses[:3+dice.Intn(len(even.pauses)-2)]}
 	for i, t := range troubles {
 		weight := []int{0, 0, 0, 0, 1, 1, 1, 8}[dice.Intn(8)]
-		if t.name == "all mended" {
+		if t.name == "all repaired" {
 			weight++ // Without this trouble, a cluster would stay broken for most of its life.
 		}
 		for range weight {

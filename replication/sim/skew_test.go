@@ -27,7 +27,7 @@ func TestSkewedRegressions(t *testing.T) {
 		88326153: "the count of two disks went back after a migration to a client, and one dropped its bits toward the other",
 		88347401: "a verify reported writes that a disk was known to lack, and its marks outlasted the resync from a third node",
 		88349765: "a Primary whose resync source was detaching suspended and resumed a read without end",
-		88391735: "a replaced Primary disconnected before the connect was committed, and excused a peer that was never asked",
+		88391735: "a replaced Primary disconnected before the connect was committed, and excluded a peer that was never asked",
 		88392419: "a node heard of an abort from one neighbour, and never answered the prepare of another",
 		88446187: "the simulator's: its operator replaced the only disk that had stored the record's generation",
 		88453251: "a new daemon served a disk that had failed a flush, and the flush that it was given again succeeded",
@@ -63,7 +63,7 @@ func TestSkewedLives(t *testing.T) {
 			t.Errorf("seed %d: %s", seed, skewed.Fail.What)
 		}
 		if kinds(skewed) == 0 || kinds(skewed) >= kinds(even) {
-			t.Errorf("seed %d: the skewed life has %d kinds of trouble, and the even one has %d", seed, kinds(skewed), kinds(even))
+			t.Errorf("seed %d: the skewed run has %d kinds of trouble, and the even one has %d", seed, kinds(skewed), kinds(even))
 		}
 	}
 }

@@ -42,7 +42,7 @@ func TestSlowBadSectorThatBlocksABusyDiskIsMended(t *testing.T) {
 		d := s.spoilSlowly(nB, 21, true)
 		s.vol(nA).scrub(blockRange(0, 32), onlyUnreadable)
 		for end := s.now + 120*Second; len(d.unreadable) > 0; s.Run(Second / 2) {
-			s.expect(s.now < end, "the sector is not mended")
+			s.expect(s.now < end, "the sector is not repaired")
 			took := s.takes(func() { s.write(nA, 0, 1) })
 			s.expect(took < 6*Second, "a write took %d ms", took/1e6)
 		}

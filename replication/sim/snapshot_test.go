@@ -78,7 +78,7 @@ func TestSnapshotOfATieBreaker(t *testing.T) {
 			old.votes[0].sightings.data = s.vol(nC).vote.sightings.data
 			s.Nodes[nC].restoreSnapshot(old)
 		},
-		"from before it had sightings": func(s *stage, old snapshot) {
+		"from before it had high-water marks": func(s *stage, old snapshot) {
 			old.votes[0].sightings.data = nil
 			s.Nodes[nC].restoreSnapshot(old)
 		},
@@ -257,7 +257,7 @@ func TestSightingsHoldUpNoWrite(t *testing.T) {
 func TestSightingsCostLittle(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.snapshotInUse()
-		stores, began := s.count("sightings stored"), s.now
+		stores, began := s.count("high-water marks stored"), s.now
 		for range 5 {
 			s.writeForATick()
 		}
@@ -269,7 +269,7 @@ func TestSightingsCostLittle(t *testing.T) {
 		clear(s.Cover)
 		s.Run(600 * Second)
 		for what := range s.Cover {
-			s.expect(!strings.Contains(what, "sightings") && !strings.Contains(what, "P_VOTE") && !strings.Contains(what, "P_TALLY"), "idle, and %s", what)
+			s.expect(!strings.Contains(what, "high-water marks") && !strings.Contains(what, "P_VOTE") && !strings.Contains(what, "P_TALLY"), "idle, and %s", what)
 		}
 		s.are(state.UpToDate, nA, nB)
 	}, majority, clients(nC))

@@ -18,7 +18,7 @@ func TestLivesWithChecksumsMeetRot(t *testing.T) {
 			total[what] += n
 		}
 	}
-	for _, what := range []string{"a rotten block is refused", "an attach finds them", "an attach finds them lost", "all are learnt", "fresh rot is mended"} {
+	for _, what := range []string{"a corrupt block is refused", "an attach finds them", "an attach finds them lost", "all are learnt", "fresh corruption is repaired"} {
 		if total["checksums: "+what] == 0 {
 			t.Errorf("never: %s", what)
 		}

@@ -177,13 +177,13 @@ func (s *storedSums) Mismatch(off uint64) {
 	v.n.tracef("block %d of volume %d fails its checksum", block, v.num)
 	switch {
 	case v.disk.ledger.refusals[block] == mayBeTainted:
-		v.n.w.Cover["checksums: rot outlasts a write of a part of its block"]++
+		v.n.w.Cover["checksums: corruption outlasts a write of a part of its block"]++
 		s.endRotLater(block)
 	case slices.Contains(s.mayFail, block):
-		v.n.w.Cover["checksums: a rotten block is refused"]++
+		v.n.w.Cover["checksums: a corrupt block is refused"]++
 		s.endRotLater(block)
 	case v.n.w.now > v.disk.reportsLossAt:
-		v.n.w.failf("node %d: block %d of volume %d fails its checksum, and has not rotted", v.n.ID, block, v.num)
+		v.n.w.failf("node %d: block %d of volume %d fails its checksum, and has not been corrupted", v.n.ID, block, v.num)
 	}
 }
 
@@ -232,11 +232,11 @@ func (s *storedSums) judgeRot(r *guardedIO, block unit.Bit, value uint64) uint64
 	switch {
 	case r.Kind == checksum.Vouch:
 	case isChecked && r.hadSum[block-first]:
-		v.n.w.failf("node %d: block %d of volume %d has a checksum, and its rot leaves the disk", v.n.ID, block, v.num)
+		v.n.w.failf("node %d: block %d of volume %d has a checksum, and its corruption leaves the disk", v.n.ID, block, v.num)
 	case isChecked && r.Kind == checksum.Read && s.hadGoodCopyInReach(r, block):
-		v.n.w.failf("node %d: the rot of block %d of volume %d leaves the disk, and a good copy is in reach\n%s", v.n.ID, block, v.num, v.n.w.Dump())
+		v.n.w.failf("node %d: the corruption of block %d of volume %d leaves the disk, and a good copy is in reach\n%s", v.n.ID, block, v.num, v.n.w.Dump())
 	case r.Kind == checksum.Read:
-		v.n.w.Cover["checksums: rot gets past, and no good copy is in reach"]++
+		v.n.w.Cover["checksums: corruption gets past, and no good copy is in reach"]++
 	}
 	if v.n.Core.ReadsForLook(r.io.ID) {
 		return value

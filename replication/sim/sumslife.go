@@ -36,7 +36,7 @@ func (d *Disk) healLater(block unit.Bit) {
 		maps.DeleteFunc(d.rotten, func(at unit.Sector, value uint64) bool {
 			isOverdue := unit.BitOf(at) == block && was[at] == value
 			if isOverdue {
-				d.w.Cover["checksums: refused rot is not mended in time"]++
+				d.w.Cover["checksums: refused corruption is not repaired in time"]++
 			}
 			return isOverdue
 		})
@@ -93,7 +93,7 @@ func (w *World) rotSummedBlocks() {
 		block = unit.Bit(dice.Intn(min(32<<dice.Intn(4), int(unit.BitOf(v.disk.sectors())))))
 	}
 	at := block.Sector() + unit.Sector(dice.Intn(unit.SectorsPerBit))
-	n.tracef("sector %d of volume %d rots", at, v.num)
+	n.tracef("sector %d of volume %d is corrupted", at, v.num)
 	v.disk.rot(at)
 	if n.Core == nil || !n.open() || w.migrating || dice.Chance(0.3) {
 		return
@@ -210,7 +210,7 @@ func (v *Volume) readFreshRot(disks []*Volume) {
 		return
 	}
 	for _, o := range rotting {
-		o.n.tracef("block %d of volume %d rots", block, v.num)
+		o.n.tracef("block %d of volume %d is corrupted", block, v.num)
 		o.disk.rot(block.Sector() + unit.Sector(dice.Intn(unit.SectorsPerBit)))
 	}
 	isRotten := func(o *Volume) bool {
@@ -233,10 +233,10 @@ func (v *Volume) readFreshRot(disks []*Volume) {
 		v.scrub(mend.Range{Offset: block.Sector().Bytes(), Bytes: unit.BlockSize}, onlyUnreadable)
 	}
 	if !w.Until(rotLasts-Second, func() bool { return !slices.ContainsFunc(rotting, isRotten) }) {
-		w.failf("block %d of volume %d is not mended from node %d\n%s", block, v.num, spared.n.ID, w.Dump())
+		w.failf("block %d of volume %d is not repaired from node %d\n%s", block, v.num, spared.n.ID, w.Dump())
 	}
 	if slices.ContainsFunc(disks, func(o *Volume) bool { return o.Disk() != state.UpToDate }) {
-		w.failf("the rot of block %d of volume %d has cost a disk\n%s", block, v.num, w.Dump())
+		w.failf("the corruption of block %d of volume %d has cost a disk\n%s", block, v.num, w.Dump())
 	}
-	w.Cover["checksums: fresh rot is mended"]++
+	w.Cover["checksums: fresh corruption is repaired"]++
 }

@@ -21,7 +21,7 @@ var troubles = []trouble{
 	{"node isolated", func(s *saga, n *Node) { s.isolate(n) }},
 	{"links of a node healed", func(s *saga, n *Node) { s.eachLink(n, (*link).Heal) }},
 	{"network healed", func(s *saga, _ *Node) { s.healAll() }},
-	{"all mended", func(s *saga, _ *Node) { s.healAll(); s.restartAll(); s.attachAll() }},
+	{"all repaired", func(s *saga, _ *Node) { s.healAll(); s.restartAll(); s.attachAll() }},
 	{"slow network", (*saga).slowLink},
 	{"slow disk", (*saga).stuckDisk},
 	{"process paused", func(s *saga, n *Node) { n.Pause(s.dice.Between(1e6, 5e9)) }},

@@ -205,7 +205,7 @@ var forgeries = map[string]func(f *forger){
 	"another protocol": func(f *forger) {
 		f.send(wire.Data, wire.Packet{Code: wire.PProtocolUpdate, Volume: wire.VolumeNone, Protocol: &wire.Protocol{Protocol: 1}})
 	},
-	"a later tally": func(f *forger) {
+	"a later sequence number": func(f *forger) {
 		tally := append(make([]byte, 24), f.tally[:24]...)
 		tally[24+8] = 1
 		f.send(wire.Data, wire.Packet{Code: wire.PTally, Bytes: append(tally, 0, 0, 0, 0)})

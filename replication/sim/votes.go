@@ -39,7 +39,7 @@ func (n *Node) storeVote(x replication.StoreVote) {
 	f, life := &n.volume(uint16(x.Vol)).vote, n.life
 	switch x.Of {
 	case replication.OfSightings:
-		n.storeBesideVote(x, &f.sightings, "sightings")
+		n.storeBesideVote(x, &f.sightings, "high-water marks")
 		return
 	case replication.OfGeneration:
 		n.storeBesideVote(x, &f.generation, "generation")

@@ -11,7 +11,7 @@ import (
 
 var (
 	crashImages = flag.Int("crash-images", 0, "attach so many images of what power cuts leave of meta data")
-	perLife     = flag.Int("images-per-life", 1000, "of them from each seed")
+	perLife     = flag.Int("images-per-run", 1000, "of them from each seed")
 )
 
 func init() {
@@ -58,6 +58,6 @@ func crashFailed(seed uint64, fail *sim.Failure) int {
 	if fail == nil {
 		return 0
 	}
-	fmt.Printf("seed %d FAILED: %s\nagain: go run ./scripts/sim -crash-images 1 -images-per-life %d -seed %d\n", seed, fail.What, *perLife, seed)
+	fmt.Printf("seed %d FAILED: %s\nagain: go run ./scripts/sim -crash-images 1 -images-per-run %d -seed %d\n", seed, fail.What, *perLife, seed)
 	return 1
 }

@@ -23,33 +23,33 @@ import (
 var (
 	seeds    = flag.Uint64("seeds", 100, "how many seeds")
 	first    = flag.Uint64("seed", 0, "only this seed, with its whole trace")
-	from     = flag.Uint64("from", 1, "the first of the seeds; 0: one that nobody lived before, which is printed")
-	chapters = flag.Int("chapters", 3, "chapters of trouble in each life")
+	from     = flag.Uint64("from", 1, "the first of the seeds; 0: one that nobody has run before, which is printed")
+	chapters = flag.Int("chapters", 3, "chapters of trouble in each run")
 	cover    = flag.Bool("cover", false, "print what happened how often")
 	keep     = flag.Bool("k", false, "go on after a failure")
-	full     = flag.Bool("full", false, "full lives: at least 10 simulated minutes and 2,000 requests, all kinds of faults; -chapters does not count")
-	claim    = flag.Bool("claims", false, "fail if something that full lives claim to test never happened")
-	shrink   = flag.Bool("shrink", false, "with -seed: cut down the full life of a seed that fails")
-	looks    = flag.Int("looks", 0, "a full life ends after so many looks, 0: when it is long enough")
-	mute     = flag.String("mute", "", "looks of a full life at which nothing happens, as 1-5,9")
+	full     = flag.Bool("full", false, "full runs: at least 10 simulated minutes and 2,000 requests, all kinds of faults; -chapters does not count")
+	claim    = flag.Bool("claims", false, "fail if something that full runs claim to test never happened")
+	shrink   = flag.Bool("shrink", false, "with -seed: cut down the full run of a seed that fails")
+	looks    = flag.Int("steps", 0, "a full run ends after so many steps, 0: when it is long enough")
+	mute     = flag.String("mute", "", "steps of a full run at which nothing happens, as 1-5,9")
 	level    = flag.Uint("level", 101, "protocol level that the nodes speak: 101, or 118 to 124, which are DRBD 9's")
-	cluster  = flag.Bool("cluster", false, "lives of clusters of 2 to 7 nodes")
-	defaults = flag.Bool("defaults", false, "lives of pairs and small clusters with no option set, whose operator promotes any node at any time")
-	skewed   = flag.Bool("skewed", false, "with -cluster: each life leaves some troubles out, and has others often")
+	cluster  = flag.Bool("cluster", false, "runs of clusters of 2 to 7 nodes")
+	defaults = flag.Bool("defaults", false, "runs of pairs and small clusters with no option set, whose operator promotes any node at any time")
+	skewed   = flag.Bool("skewed", false, "with -cluster: each run leaves some troubles out, and has others often")
 	kernels  = flag.Bool("kernels", false, "with -cluster: the nodes take each other for kernel DRBD")
 	v08      = flag.Bool("v08", false, "with -cluster: two disks have v08 meta data, and all other nodes are clients")
 	far      = flag.Bool("far", false, "with -cluster: all connections of one disk have allow-remote-read no")
 	lossy    = flag.Bool("lossy", false, "the network loses segments, so any packet may hold up its stream for up to 200 ms")
 	wide     = flag.Bool("wide", false, "with -cluster: the volume has more extents than the activity log has slots")
 	races    = flag.Bool("races", false, "with -cluster: short troubles happen while a write has reached only some disks")
-	rot      = flag.Bool("rot", false, "with -cluster: disks get bad sectors and silent rot, and scrubs meet all other troubles")
-	sums     = flag.Bool("checksums", false, "most disks keep checksums, and every read meets rot; a pair needs -level 124")
+	rot      = flag.Bool("corruption", false, "with -cluster: disks get bad sectors and silent corruption, and scrubs meet all other troubles")
+	sums     = flag.Bool("checksums", false, "most disks keep checksums, and every read meets corruption; a pair needs -level 124")
 	sick     = flag.Bool("sick", false, "with -cluster: one node has a fault that stays, and the others have to write meanwhile")
 	stalls   = flag.Bool("stalls", false, "with -cluster: one stream of a connection is often held up while the other goes on")
 	aimed    = flag.Bool("aimed", false, "with -cluster: troubles come at moments in which states change, and operators do more")
 	sizes    = flag.String("nodes", "", "with -cluster: skip the seeds whose cluster has another number of nodes than these, as 2-3,5")
-	jobs     = flag.Int("j", runtime.NumCPU(), "lives at the same time")
-	digests  = flag.Bool("digests", false, "print a sum of each life: the same life has the same")
+	jobs     = flag.Int("j", runtime.NumCPU(), "runs at the same time")
+	digests  = flag.Bool("digests", false, "print the digest of each run, which is equal for equal runs")
 )
 
 func main() {
@@ -57,7 +57,7 @@ func main() {
 	debug.SetGCPercent(400) // lives are small and leave much behind
 	if *from == 0 {
 		*from = 1 + rand.Uint64N(1<<40)
-		fmt.Printf("lives from seed %d on\n", *from)
+		fmt.Printf("runs from seed %d on\n", *from)
 	}
 	for _, m := range modes {
 		if m.wanted() {
@@ -144,7 +144,7 @@ func many() int {
 	start := time.Now()
 	r := &run{next: *from, end: *from + *seeds, sizes: numbers("nodes", *sizes), total: sim.Coverage{}}
 	if r.sizes != nil && !*cluster {
-		fmt.Fprintln(os.Stderr, "sim: -nodes chooses among the lives of clusters; add -cluster")
+		fmt.Fprintln(os.Stderr, "sim: -nodes chooses among the runs of clusters; add -cluster")
 		return 2
 	}
 	var wg sync.WaitGroup
@@ -251,7 +251,7 @@ func again(o sim.Options) string {
 			s += " -races"
 		}
 		if o.Rot {
-			s += " -rot"
+			s += " -corruption"
 		}
 		if o.Sick {
 			s += " -sick"
@@ -278,7 +278,7 @@ func again(o sim.Options) string {
 	}
 	s += " -full"
 	if o.Looks > 0 {
-		s += fmt.Sprintf(" -looks %d", o.Looks)
+		s += fmt.Sprintf(" -steps %d", o.Looks)
 	}
 	if len(o.Mute) > 0 {
 		s += " -mute " + ranges(o.Mute)
@@ -306,7 +306,7 @@ func ranges(list []int) string {
 
 // cut shrinks the life of a seed that fails.
 func cut(seed uint64) int {
-	o, fail := sim.Shrink(options(seed), func(left int) { fmt.Printf("%d looks are left\n", left) })
+	o, fail := sim.Shrink(options(seed), func(left int) { fmt.Printf("%d steps are left\n", left) })
 	if fail == nil {
 		fmt.Printf("seed %d does not fail\n", seed)
 		return 0

@@ -19,7 +19,7 @@ import (
 var plant func(name string)
 
 var (
-	hunting = flag.Bool("mutants", false, "plant each defect and look for it: at most -seeds lives each (make long JOB=sim-mutants)")
+	hunting = flag.Bool("mutants", false, "plant each defect and look for it: at most -seeds runs each (make long JOB=sim-mutants)")
 	misses  = flag.Int("misses", 1, "how many of the defects may stay hidden")
 	mutant  = flag.String("mutant", "", "plant this `defect` (with -mutants: look for those whose names contain it)")
 )
@@ -121,7 +121,7 @@ type life struct {
 }
 
 var (
-	simulate = life{"life", func(seed uint64) *sim.Failure {
+	simulate = life{"run", func(seed uint64) *sim.Failure {
 		_, fail := sim.Simulate(seed, *chapters, nil)
 		return fail
 	}}

@@ -99,6 +99,6 @@ func TestTheRotOfAnExtentIsOnePlace(t *testing.T) {
 		l.Mismatch(span(e.Sector(), e.Sector()+8), 2)
 	}
 	if l.Count(2) != Budget {
-		t.Errorf("rot all over the disk counts as %d places", l.Count(2))
+		t.Errorf("corruption all over the disk counts as %d places", l.Count(2))
 	}
 }

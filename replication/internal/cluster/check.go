@@ -99,7 +99,7 @@ func (v *Volume) brokenInvariant() string {
 	case v.Quorate && v.Minority:
 		return "the volume has quorum without a majority of the voters (rule SpareVoters)"
 	case v.Quorate && v.Overtaken:
-		return "a Primary has quorum although an informant knows newer data (rule CurrentVoters)"
+		return "a Primary has quorum although a current voter knows newer data (rule CurrentVoters)"
 	case v.HasProposed && v.Stage != lineage.Asking:
 		return "a generation is proposed, and the peers are not being asked about it (rule DualPrimaryData)"
 	case v.Survives && !v.Announcing:
@@ -125,7 +125,7 @@ func (v *Volume) brokenToward(m *Member) string {
 	case m.Repl.IsSource() && m.Judged == state.UpToDate:
 		return "a disk counts as UpToDate while it is offered a resync or gets one (rule ResyncOffers)"
 	case m.Excused:
-		return "a connected node is excused from the count (rule QuorumCount)"
+		return "a connected node is excluded from the count (rule QuorumCount)"
 	}
 	return ""
 }

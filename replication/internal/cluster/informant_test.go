@@ -28,18 +28,18 @@ func TestInformant(t *testing.T) {
 		}
 	}
 	if away := (Informant{Newest: &uuid9.Said{Current: newest, Bitmaps: [uuid9.Nodes]uint64{2: parent}}}); !away.IsSibling(sibling) {
-		t.Error("the informant overlooks a parent that is only the bitmap UUID toward an absent node")
+		t.Error("the current voter overlooks a parent that is only the bitmap UUID toward an absent node")
 	}
 	if !w.ContinuesIn(w.Newest.Then(unknown)) {
-		t.Error("the informant does not accept a descendant")
+		t.Error("the current voter does not accept a descendant")
 	}
 	w.Forget(parent)
 	if !w.IsSuperseded(parent) {
-		t.Error("the informant has forgotten more than it was told to")
+		t.Error("the current voter has forgotten more than it was told to")
 	}
 	w.Forget(newest)
 	if w.IsSuperseded(parent) || !w.ContinuesIn(&uuid9.Said{Current: unknown}) {
-		t.Error("the informant still goes by a generation that was given up")
+		t.Error("the current voter still goes by a generation that was given up")
 	}
 }
 
@@ -51,6 +51,6 @@ func TestChildIsNoSiblingByChance(t *testing.T) {
 	}
 	w := Informant{Newest: (&uuid9.Said{Current: ancestor}).Then(newest)}
 	if w.IsSibling(child) {
-		t.Error("the informant takes the child for a dead end")
+		t.Error("the current voter takes the child for a dead end")
 	}
 }

@@ -31,7 +31,7 @@ func (l *Lineage) BeginStoring() { l.storing++ }
 // EndStoring notes that such a superblock is stable, or has failed.
 func (l *Lineage) EndStoring() {
 	if l.storing == 0 {
-		panic("lineage: a superblock has been stored that no write was held for")
+		panic("generation: a superblock has been stored that no write was held for")
 	}
 	l.storing--
 	if !l.HoldsWrites() {
@@ -49,7 +49,7 @@ func (l *Lineage) IsBeginning() bool { return l.stage != Idle }
 
 func (l *Lineage) mustBeIn(what string, first, last Stage) {
 	if l.stage < first || l.stage > last {
-		panic(fmt.Sprintf("lineage: %s in stage %d", what, l.stage))
+		panic(fmt.Sprintf("generation: %s in stage %d", what, l.stage))
 	}
 }
 
@@ -57,7 +57,7 @@ func (l *Lineage) mustBeIn(what string, first, last Stage) {
 func (l *Lineage) Want() {
 	l.mustBeIn("a second beginning", Idle, Idle)
 	if !l.isDue {
-		panic("lineage: a generation is wanted that is not due")
+		panic("generation: a generation is wanted that is not due")
 	}
 	l.stage = Wanted
 }
@@ -96,7 +96,7 @@ func (l *Lineage) EnterSuccessor(next uint64) {
 
 // AskInformants takes the step AskInformants. The generation is stable, so applications may be shown it.
 func (l *Lineage) AskInformants() {
-	l.mustBeIn("a question to the informants", Storing, Storing)
+	l.mustBeIn("a question to the current voters", Storing, Storing)
 	l.stage, l.seen = Informing, 0
 }
 
@@ -117,7 +117,7 @@ func (l *Lineage) End(step Step, line uint64) {
 		}
 	case GiveUp:
 	default:
-		panic(fmt.Sprintf("lineage: step %d does not end an attempt", step))
+		panic(fmt.Sprintf("generation: step %d does not end an attempt", step))
 	}
 	l.stage, l.proposed, l.seen = Idle, 0, 0
 }

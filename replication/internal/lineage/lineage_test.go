@@ -93,7 +93,7 @@ func TestCauseDuringAnAttemptOutlastsIt(t *testing.T) {
 	l.PeerFailedWrite()
 	l.AdminGenerationStored()
 	l.AskInformants()
-	expect(t, l, "while the informants are asked", true, true, next)
+	expect(t, l, "while the current voters are asked", true, true, next)
 	l.End(Finish, line)
 	expect(t, l, "afterwards", false, true, next)
 }
@@ -148,17 +148,17 @@ func TestLostSourceIsHandedOnByItsTarget(t *testing.T) {
 
 func TestBrokenInvariantsPanic(t *testing.T) {
 	for name, breakIt := range map[string]func(){
-		"a release without a hold":        func() { primary().EndStoring() },
-		"a generation without a cause":    func() { primary().Want() },
-		"two attempts at once":            func() { l := storing(); l.OwnDiskLost(); l.Want() },
-		"a question after the beginning":  func() { storing().Ask(0) },
-		"a draw without a question":       func() { primary().Draw(next) },
-		"a beginning without a question":  func() { l := primary(); l.OwnDiskLost(); l.Want(); l.Begin(next, false) },
-		"informants before the beginning": func() { primary().AskInformants() },
-		"an end without an attempt":       func() { primary().End(Finish, line) },
-		"an end by a step that is none":   func() { storing().End(Wait, line) },
-		"a pair within an attempt":        func() { storing().BecamePair() },
-		"a handshake without the peer":    func() { primary().Handshake(peer, &uuid.Input{}) },
+		"a release without a hold":            func() { primary().EndStoring() },
+		"a generation without a cause":        func() { primary().Want() },
+		"two attempts at once":                func() { l := storing(); l.OwnDiskLost(); l.Want() },
+		"a question after the beginning":      func() { storing().Ask(0) },
+		"a draw without a question":           func() { primary().Draw(next) },
+		"a beginning without a question":      func() { l := primary(); l.OwnDiskLost(); l.Want(); l.Begin(next, false) },
+		"current voters before the beginning": func() { primary().AskInformants() },
+		"an end without an attempt":           func() { primary().End(Finish, line) },
+		"an end by a step that is none":       func() { storing().End(Wait, line) },
+		"a pair within an attempt":            func() { storing().BecamePair() },
+		"a handshake without the peer":        func() { primary().Handshake(peer, &uuid.Input{}) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			defer func() {

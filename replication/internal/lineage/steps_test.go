@@ -26,10 +26,10 @@ func TestNextStep(t *testing.T) {
 		{"the last disk is lost", Storing, func(f *g) { f.OnGoodDisk, f.MayGoOn = false, false }, Withdraw},
 		{"quorum is lost", Storing, func(f *g) { f.MayGoOn, f.NeedsInformants = false, true }, Repeat},
 		{"a tie-breaker has to know", Storing, func(f *g) { f.NeedsInformants = true }, AskInformants},
-		{"an informant is silent", Informing, func(f *g) { f.AwaitsInformants = true }, Wait},
-		{"the informants that are left are no quorum", Informing, func(f *g) { f.MayGoOn = false }, Repeat},
+		{"a current voter is silent", Informing, func(f *g) { f.AwaitsInformants = true }, Wait},
+		{"the current voters that are left are no quorum", Informing, func(f *g) { f.MayGoOn = false }, Repeat},
 		{"a lost Primary has left the next generation in the record", Informing, func(f *g) { f.AwaitsInformants, f.HasSuccessor = true, true }, Repeat},
-		{"all are informants", Informing, func(*g) {}, Finish},
+		{"all are current voters", Informing, func(*g) {}, Finish},
 	} {
 		l, f := Lineage{stage: c.stage}, g{Leads: true, MayGoOn: true, AnyLacks: true, Stable: true, OnGoodDisk: true}
 		c.change(&f)

@@ -251,7 +251,7 @@ func (t *table) Forget(peer int) {
 
 func (t *table) mustKnow(peer int, what string) {
 	if !t.known.Has(peer) {
-		panic("lineage: " + what + " before the peer announced its UUIDs")
+		panic("generation: " + what + " before the peer announced its UUIDs")
 	}
 }
 

@@ -38,12 +38,12 @@ func TestAChangeIsNeverForgotten(t *testing.T) {
 	p.Begin(bob, Moment{Generation: 7})
 	p.Change(3, 4)
 	if p.Begin(alice, Moment{Generation: 7}); p.IsUnchanged(bob, 3) || !p.IsUnchanged(bob, 4) {
-		t.Error("a second parting in the same generation has replaced the first")
+		t.Error("a second divergence in the same generation has replaced the first")
 	}
 	if p.Begin(alice, Moment{Generation: 8}); p.IsUnchanged(bob, 3) || !p.IsUnchanged(alice, 3) {
-		t.Error("a parting in another generation speaks for the earlier one")
+		t.Error("a divergence in another generation speaks for the earlier one")
 	}
 	if p.Change(0, (mostExtents+1)*extentBits); p.IsKnown() {
-		t.Error("a parting outlasts more changes than it can remember")
+		t.Error("a divergence outlasts more changes than it can remember")
 	}
 }

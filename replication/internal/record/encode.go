@@ -220,7 +220,7 @@ func (r *Record) check() error {
 	switch s := &r.StandIn; {
 	case *r == Record{}:
 	case !r.Exists() || r.Term == 0 || r.Gen == 0:
-		return errors.New("its record lacks a lineage, a term or a generation")
+		return errors.New("its record lacks an incarnation, a term or a generation")
 	case r.Voters == 0 || r.Voters>>maxNodes != 0 || r.Primary > Nobody:
 		return fmt.Errorf("its record has the voters %b and the Primary %d", r.Voters, r.Primary)
 	case s.exists() && (count(r.Voters) != 2 || s.Node >= maxNodes || s.For >= maxNodes || r.Voters.Has(int(s.Node)) || !r.Voters.Has(int(s.For))):

@@ -17,7 +17,7 @@ const Size = 96
 func (s *Standing) Encode() []byte {
 	b := make([]byte, Size)
 	if _, err := binary.Encode(b, binary.BigEndian, s); err != nil {
-		panic("standing: " + err.Error())
+		panic("peerreport: " + err.Error())
 	}
 	return b
 }

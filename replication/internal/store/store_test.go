@@ -218,12 +218,12 @@ func TestTallyShowsALostTransaction(t *testing.T) {
 	told, _ := r.Tally()
 	later := actlog.Tally{Disk: told.Disk, Count: told.Count + 1}
 	if r.HasLost(told) || !r.HasLost(later) {
-		t.Fatalf("the tally is %+v", told)
+		t.Fatalf("the sequence number is %+v", told)
 	}
 	r.BeginLeap()
 	r.EndLeap(true, []actlog.Tally{later})
 	if _, ok := r.Tally(); ok || r.HasLost(later) {
-		t.Error("a tally is told before it is stored, or the setback is found twice")
+		t.Error("a sequence number is told before it is stored, or the setback is found twice")
 	}
 }
 

@@ -51,7 +51,7 @@ func TestInterruptedMoveOfChecksums(t *testing.T) {
 				}
 				found := make([]byte, len(pages))
 				if _, err := p.Device.ReadAt(found, int64(plan.Start+checksum.BlockBytes)); err != nil || !bytes.Equal(found, pages) {
-					return errors.Join(err, errors.New("the seal vouches for other pages"))
+					return errors.Join(err, errors.New("the epoch vouches for other pages"))
 				}
 				return nil
 			})

@@ -120,7 +120,7 @@ func TestWhatAnAttachMakesOfChecksums(t *testing.T) {
 				got = moved
 			}
 			if got != c.want {
-				t.Errorf("got %q, want %q: %+v beside the seal %x", got, c.want, plan, stored.Seal)
+				t.Errorf("got %q, want %q: %+v beside the epoch %x", got, c.want, plan, stored.Seal)
 			}
 		})
 	}

@@ -14,7 +14,7 @@ func (l *life) Mismatch(off uint64) {
 	if !slices.Contains(l.mayFail, off/blockBytes) {
 		failf("false alarm: block %d fails its sum", off/blockBytes)
 	}
-	l.Cover["a rotten block is refused"]++
+	l.Cover["a corrupt block is refused"]++
 	for _, r := range l.requests {
 		r.hasMismatch = r.hasMismatch || overlap(&r.Request, &checksum.Request{Off: off, Bytes: blockBytes})
 	}
@@ -28,7 +28,7 @@ func (l *life) judge(r *request, result checksum.Result) {
 	switch {
 	case result.Errno == checksum.ErrnoMismatch && r.Kind == checksum.Relearn:
 		if !r.wasRotten && len(r.misread) == 0 && !r.mayBeStale {
-			failf("false alarm: request %d finds a rotten block", r.ID)
+			failf("false alarm: request %d finds a corrupt block", r.ID)
 		}
 	case result.Errno == checksum.ErrnoMismatch && !r.hasMismatch:
 		failf("request %d ends with a mismatch, and no block of it was named", r.ID)

@@ -23,8 +23,8 @@ func TestLives(t *testing.T) {
 			t.Errorf("%q has happened only %d times", what, total[what])
 		}
 	}
-	for _, what := range []string{"a block with a sum is served", "a block with a hint is served", "a block is served in doubt",
-		"a target's copy is taken", "a page is learnt", "a rotten block is refused", "a cache is dropped", "a new seal",
+	for _, what := range []string{"a block with a sum is served", "a block with a hint is served", "a block is served unverified",
+		"a target's copy is taken", "a page is learnt", "a corrupt block is refused", "a cache is dropped", "a new epoch",
 		"a stop under load", "hints that a crash has left", "sums that a crash has left"} {
 		if total[what] < 100 {
 			t.Errorf("%q has happened only %d times", what, total[what])

@@ -81,9 +81,9 @@ func (l *life) readPlan() {
 	case plan == nil:
 		failf("the disk has the room for checksums, and goes without")
 	case plan.IsNew && !l.mayLoseSeal:
-		failf("the disk gets a new seal without a cause")
+		failf("the disk gets a new epoch without a cause")
 	case plan.IsNew:
-		l.Cover["a new seal"]++
+		l.Cover["a new epoch"]++
 		l.doubt(l.used)
 	}
 	l.plan, l.mayLoseSeal = *plan, plan.IsNew // The Guard has yet to write the label.

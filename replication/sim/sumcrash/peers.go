@@ -176,8 +176,8 @@ func (l *life) judgeReplacement(x *checksum.IO) {
 
 // ServedInDoubt implements checksum.Peers. The end of that read follows at once.
 func (l *life) ServedInDoubt(off uint64, bytes uint32) {
-	l.tracef("  served in doubt: block %d+%d", off/blockBytes, bytes/blockBytes)
-	l.Cover["a block is served in doubt"]++
+	l.tracef("  served unverified: block %d+%d", off/blockBytes, bytes/blockBytes)
+	l.Cover["a block is served unverified"]++
 	l.told = checksum.Request{Off: off, Bytes: bytes}
 }
 

@@ -245,7 +245,7 @@ func (l *life) rot() {
 	if l.isLearning(&checksum.Request{Off: n * blockBytes, Bytes: blockBytes}) {
 		return
 	}
-	l.tracef("block %d rots", n)
+	l.tracef("block %d is corrupted", n)
 	for _, r := range l.requests {
 		r.wasRotten = r.wasRotten || r.has(n)
 	}

@@ -92,7 +92,7 @@ func plant(dir string) (map[string]string, error) {
 			text = string(data)
 		}
 		if n := strings.Count(text, h.was); n != 1 {
-			return nil, fmt.Errorf("%s has these lines %d times, not once; mend them in scripts/sim/defects/planted.diff:\n%s", h.file, n, h.was)
+			return nil, fmt.Errorf("%s has these lines %d times, not once; update them in scripts/sim/defects/planted.diff:\n%s", h.file, n, h.was)
 		}
 		texts[h.file] = strings.Replace(text, h.was, h.is, 1)
 	}

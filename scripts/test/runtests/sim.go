@@ -33,7 +33,7 @@ var allSeries = []series{
 	{"sim of aimed clusters", "-cluster -aimed -nodes 2-4", sample{7, "f84c7566f5a271c9"}, sample{60, "b3d18fedb39130df"}, false},
 	{"sim of clusters with v08", "-cluster -v08 -nodes 2-4", sample{7, "155b67ebc93a0191"}, sample{60, "69a9eea6082a5cb4"}, false},
 	{"sim of sick clusters", "-cluster -sick -nodes 3-5", sample{12, "c2d91b84557aaec8"}, sample{100, "b708b5f8d2e126e9"}, false},
-	{"sim of clusters with corruption", "-cluster -rot -nodes 2-4", sample{10, "a5b2f516c1aec9a7"}, sample{80, "96c598f79eead4c5"}, false},
+	{"sim of clusters with corruption", "-cluster -corruption -nodes 2-4", sample{10, "a5b2f516c1aec9a7"}, sample{80, "96c598f79eead4c5"}, false},
 	{"sim of clusters with checksums", "-cluster -checksums -nodes 2-4", sample{3, "233d79f2e65fd734"}, sample{30, "70f4a49a675c8a3c"}, false},
 	{"sim of pairs with checksums", "-full -level 124 -checksums", sample{3, "183b4ae138d9f8ed"}, sample{10, "345efbb6d1039556"}, false},
 	{"sim of clusters of kernels", "-cluster -kernels", sample{5, "f22ea5b1aba52755"}, sample{40, "59cbaf5228ac0732"}, false},
