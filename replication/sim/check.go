@@ -7,7 +7,7 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// The checks of a pair, here and in oracle.go and repair.go, accept the following outcomes. excuses_test.go tests that an
+// The checks of a pair, here and in oracle.go and repair.go, accept the following outcomes. tolerated_test.go tests that an
 // excuse reaches no further than its reason.
 //
 //   - A write that was not flushed is missing after a power cut of the disk that counts, also if that disk counts only
@@ -16,7 +16,7 @@ import (
 //   - A volume's flushes begin to fail although no write was lost, while its Primary counts on a disk that is in doubt. A
 //     node cannot know what a lost cache held, or tell its first boot from a power cut. So a disk is in doubt at first,
 //     after a power cut or a failed flush, and after a resync from such a disk. The doubt ends when the disk is UpToDate
-//     and gets an answered write (doubt.go). The oracle does not check that the Primary had unflushed writes.
+//     and gets an answered write (suspectcache.go). The oracle does not check that the Primary had unflushed writes.
 //   - A write that failed, or was never answered, is there or not. The application was promised nothing. The write of a
 //     Primary that has died may still reach the other Primary until that one notices the death.
 //   - Writes are lost after split brain, by --discard-my-data or an after-split-brain policy. Somebody chose the loser.

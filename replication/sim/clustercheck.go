@@ -33,7 +33,7 @@ import (
 //     early.
 //   - While the only Primary fails all requests, as it does after a forced demotion that was refused, no mend is demanded,
 //     because the writes of mends fail too. The scrub of the whole cluster and the proof of the checksums are then left out
-//     (rot.go and sumslife.go). The second is left out in the lives of pairs too.
+//     (corruption.go and checksumrun.go). The second is left out in the lives of pairs too.
 //   - If an error has kept a resync from ending, under pass_on or beside peers that do not ask again for a bad sector, the
 //     operator detaches the target's disk and attaches it again.
 //   - Lives without a record may meet two known faults (docs/internals/cluster.md): a stale read, and among kernels a vote

@@ -30,7 +30,7 @@ type Disk struct {
 	reportsLossAt int64 // At this time the disk reports the error of the last flush that has dropped its cache.
 
 	unreadable, unwritable []sectorRange          // Bad sectors. Overwriting an unreadable range repairs it.
-	rotten                 map[unit.Sector]uint64 // What is read in the place of these sectors; see rot.go.
+	rotten                 map[unit.Sector]uint64 // What is read in the place of these sectors; see corruption.go.
 	full                   bool                   // Writes of data fail for lack of space.
 	stuck                  int64                  // No new I/O completes before this time.
 

@@ -20,7 +20,7 @@
 //   - Disks have volatile caches that lose or tear what was not flushed, by sectors. They have errors that come and go,
 //     bad sectors and no space, are slow or stuck, and drop their cache when a flush or a write of meta data fails. In
 //     a cluster they are also replaced, or set back to an image of the running or the stopped node.
-//   - In lives with checksums, disks have the shipped Guard, and rot that every read can meet (sumsjudge.go).
+//   - In lives with checksums, disks have the shipped Guard, and rot that every read can meet (checksumcheck.go).
 //   - The network has cuts, one-way partitions, half-open connections, resets, delay and slow readers. It flips bits
 //     where digests are on.
 //   - Nodes are killed, stand still and lose their power, also all at once. Engines die under open devices, and clocks
@@ -61,8 +61,8 @@
 // # What the judges excuse
 //
 // check.go lists the outcomes that a pair's checks accept, and venture.go what no life of a pair does. For clusters those
-// lists are in clustercheck.go and clusterlife.go. A special kind of life has its own in its file: aim.go, kernels.go,
-// rot.go and sumsjudge.go.
+// lists are in clustercheck.go and clusterrun.go. A special kind of life has its own in its file: aim.go, kernels.go,
+// corruption.go and checksumcheck.go.
 //
 // No life has an older release: two nodes either have all of urbd's abilities, or take each other for kernels.
 package sim

@@ -135,7 +135,7 @@ func TestExcuseIsWithdrawnBeforeTheNodeReturns(t *testing.T) {
 		s.isolate(s.Nodes[nA])
 		s.Nodes[nA].Kill(true)
 		s.vol(nA).editMD(func(super *md.Superblock) {
-			s.expect(super.Peers[nC].Flags&md.PeerOutdated == 0, "the meta data still excuse a node that is UpToDate")
+			s.expect(super.Peers[nC].Flags&md.PeerOutdated == 0, "the meta data still exclude a node that is UpToDate")
 		})
 		s.start(nA)
 		s.onlyOneWrites(nA, nC)

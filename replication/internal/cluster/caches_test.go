@@ -24,14 +24,14 @@ func TestCaches(t *testing.T) {
 		{"another disk brings its data", Caches{IsPrimary: true, GoodNow: b, Noted: a}, true, a, false},
 		{"another disk has served all the time", Caches{IsPrimary: true, GoodBefore: b, GoodNow: a | b, Noted: a}, false, 0, false},
 		{"our own disk is used as it is", Caches{IsPrimary: true, GoodBefore: a, GoodNow: self | a, Kept: a, Noted: self}, true, 0, true},
-		{"a disk in doubt arrives before we resume", Caches{GoodBefore: self, GoodNow: self | a, Kept: self, Noted: a}, false, a, false},
+		{"a suspect disk arrives before we resume", Caches{GoodBefore: self, GoodNow: self | a, Kept: self, Noted: a}, false, a, false},
 		{"a disk with its cache does", Caches{GoodBefore: self, GoodNow: self | a, Kept: a, Noted: a}, false, 0, true},
-		{"we resume beside a noted disk in doubt", Caches{IsPrimary: true, IsPromoted: true, GoodBefore: a | b, GoodNow: a | b, Kept: b, Noted: a}, true, a, false},
+		{"we resume beside a suspect disk with unflushed writes", Caches{IsPrimary: true, IsPromoted: true, GoodBefore: a | b, GoodNow: a | b, Kept: b, Noted: a}, true, a, false},
 	} {
 		c.caches.Self = self
 		loses, noted, endsDoubt := c.caches.LosesWrites(), c.caches.StillNoted(), c.caches.EndsOwnDoubt()
 		if loses != c.loses || noted != c.noted || endsDoubt != c.endsDoubt {
-			t.Errorf("%s: loses writes %v, still noted %b, our doubt ends %v", c.name, loses, noted, endsDoubt)
+			t.Errorf("%s: loses writes %v, still noted %b, trusts its own cache %v", c.name, loses, noted, endsDoubt)
 		}
 	}
 }

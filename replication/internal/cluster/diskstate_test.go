@@ -27,7 +27,7 @@ func TestJudgeDisk(t *testing.T) {
 	}{
 		{"our applications saw more", Secondary{Disk: upToDate, LacksShownData: true}, Verdict{Disk: outdated}},
 		{"a current voter beats an equal Primary", Secondary{Disk: upToDate, Superseded: true, HasPrimary: true, Primary: equal}, Verdict{Disk: outdated}},
-		{"so does an excuse", Secondary{Disk: outdated, StaysExcused: true, HasPrimary: true, Primary: equal}, Verdict{Disk: outdated}},
+		{"so does an exclusion", Secondary{Disk: outdated, StaysExcused: true, HasPrimary: true, Primary: equal}, Verdict{Disk: outdated}},
 		{"a disk that awaits a recheck does not follow", Secondary{Disk: upToDate, Rechecks: true, HasPrimary: true, Primary: equal}, Verdict{Disk: consistent}},
 		{"equal data begin to follow", beside(outdated, equal), joins},
 		{"equal data wait for the flush of a lost Primary", Secondary{Disk: consistent, Unflushed: true, HasPrimary: true, Primary: equal}, Verdict{Disk: consistent}},

@@ -192,7 +192,7 @@ func TestRecordBeginsAnewOnlyIfAllDisksWereSetBackAlike(t *testing.T) {
 			w.play(line)
 		}
 		if r := &w.nodes[2].stored.Record; !r.Exists() || (r.Lineage != old) != beginsAnew {
-			t.Errorf("%s: c has %v, and its lineage is new: %v", changes, r, r.Lineage != old)
+			t.Errorf("%s: c has %v, and its incarnation is new: %v", changes, r, r.Lineage != old)
 		}
 	}
 }

@@ -19,7 +19,7 @@ import (
 // would have to excuse both. As it is, they go on demanding the true data of every disk. A mend that lets a rotten or an
 // older copy win writes that value for good, and is found like any lost write.
 
-// In lives with Options.Checksums every read of a disk with checksums meets the rot: see sumsjudge.go.
+// In lives with Options.Checksums every read of a disk with checksums meets the rot: see checksumcheck.go.
 
 // rotMark is in the highest bits of each rotten value.
 const rotMark = 0xb0b0 << 48

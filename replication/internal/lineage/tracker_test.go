@@ -162,7 +162,7 @@ func TestBrokenInvariantsPanic(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			defer func() {
-				if text := fmt.Sprint(recover()); !strings.HasPrefix(text, "lineage: ") {
+				if text := fmt.Sprint(recover()); !strings.HasPrefix(text, "generation: ") {
 					t.Errorf("panic: %s", text)
 				}
 			}()

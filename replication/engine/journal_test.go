@@ -46,7 +46,7 @@ func TestNotebookCaches(t *testing.T) {
 		}
 		n = openNotebook(t, path)
 		if got := n.DoubtedCaches(); !slices.Equal(got, life.doubted) {
-			t.Errorf("after life %d the caches of %v are in doubt, want %v", i, got, life.doubted)
+			t.Errorf("after engine %d the caches of %v are suspect, want %v", i, got, life.doubted)
 		}
 		if err := n.Close(); err != nil {
 			t.Fatal(err)

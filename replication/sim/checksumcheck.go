@@ -28,7 +28,7 @@ import (
 //
 // They accept these cases:
 //
-//   - Other rot leaves a disk. That includes rot on the source of a resync, for which doubt_test.go has scenarios instead.
+//   - Other rot leaves a disk. That includes rot on the source of a resync, for which unverified_test.go has scenarios instead.
 //     Unless a look has read it, the true value takes its place. So these lives do not show how such rot spreads.
 //   - Rot in a block that is in doubt leaves a disk while there are two Primaries. The true value takes its place.
 //   - A block stays rotten after a write of a part of it, and no mend can help. It is accepted after 15 seconds, as by an

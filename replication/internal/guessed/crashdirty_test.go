@@ -99,7 +99,7 @@ func TestAgainstASliceOfBits(t *testing.T) {
 				m.Written(0, first, end)
 				model.set(first, end, false)
 			}
-			if rapid.Bool().Draw(t, "is in doubt") && m.Any(0) {
+			if rapid.Bool().Draw(t, "is unverified") && m.Any(0) {
 				m.Doubt(0, first, end)
 				for at := first - first%extentBits; at < end; at += extentBits {
 					if !wasGuessed[at] {
