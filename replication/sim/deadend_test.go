@@ -144,7 +144,7 @@ func TestInformantRelaysNoDeadEnd(t *testing.T) {
 		s.primary(nD)
 		s.start(nC)
 		s.Run(5 * Second)
-		s.cues["P_STANDING"] = func() { s.failf("the idle nodes still send peer reports") }
+		s.cues["P_STANDING"] = func() { s.failf("the idle nodes still send status reports") }
 		s.Run(Second)
 		delete(s.cues, "P_STANDING")
 		s.secondary(nD)

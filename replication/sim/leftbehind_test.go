@@ -20,7 +20,7 @@ var onlyThePeerHas = map[string]func(*stage) *operation{
 	},
 	"flush": func(s *stage) *operation {
 		s.ends(s.submit(nA, replication.OpWrite, 0), 0)
-		s.Run(Second) // The peer reports the write as stable, so the flush has nothing to ask of it.
+		s.Run(Second) // The status reports the write as stable, so the flush has nothing to ask of it.
 		d := s.vol(nA).disk
 		d.forgets, d.FlushErrors, d.MetaErrors = func() {}, 1, 1
 		return s.vol(nA).Submit(replication.OpFlush, 0, 0, false, nil)

@@ -74,11 +74,11 @@ func TestLatestClusterRegressions(t *testing.T) {
 func TestLaterClusterRegressions(t *testing.T) {
 	for seed, what := range map[uint64]string{
 		61000169: "the simulator's: a Primary that was overtaken while its daemon restarted was never demoted",
-		64000583: "a report overtook a disk's peer report, and the record was ended for want of a current disk",
+		64000583: "a vote report overtook a disk's status report, and the record was ended for want of a current disk",
 		64001162: "suspended requests slowed down the resync that they waited for",
 		71007886: "the simulator's: a candidate was cut off before it could withdraw, and the former Primary was never demoted",
 		72001301: "one of two Primaries took term after term while it had reports of a majority, but no quorum",
-		72003083: "a disk's peer report was older than its report, and the record was ended for want of a current disk",
+		72003083: "a disk's status report was older than its vote report, and the record was ended for want of a current disk",
 		72003565: "requests that waited for the next engine slowed down the resync that the engine waited for",
 		72003850: "a new disk took a peer that was removed for a moment for forgotten, and ended the record",
 		72005162: "the simulator's: the only voter lost its vote, which the promise does not allow for",

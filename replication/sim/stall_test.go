@@ -89,7 +89,7 @@ func TestForcedDisconnectEndsTheWaitForAStanding(t *testing.T) {
 		s.secondary(nC)
 		promoted := s.Nodes[nD].Command(promotion)
 		s.Run(2 * Second)
-		s.expect(!promoted.Done, "the promotion does not wait for the peer report")
+		s.expect(!promoted.Done, "the promotion does not wait for the status report")
 		s.do(nD, command{Kind: replication.CmdDisconnect, Peer: nA, Force: true})
 		s.Wait(3*Second, "the promotion", promoted.OK)
 	}, majority, clients(nD))

@@ -34,7 +34,7 @@ func TestJudgeDisk(t *testing.T) {
 		{"a follower does not wait for it", Secondary{Disk: upToDate, Unflushed: true, HasPrimary: true, Primary: Primary{Followed: true, IsOneOfTwo: true}}, follows},
 		{"a follower keeps its own count", beside(upToDate, Primary{Followed: true, HasStamps: true, SameGeneration: true}), follows},
 		{"a kernel's follower takes the kernel's", beside(upToDate, Primary{Followed: true, SameGeneration: true, SameData: true}), joins},
-		{"a follower is ahead of a peer report from before a demotion", beside(upToDate, Primary{Followed: true, DiskIsAhead: true, NamesPartner: true}), follows},
+		{"a follower is ahead of a status report from before a demotion", beside(upToDate, Primary{Followed: true, DiskIsAhead: true, NamesPartner: true}), follows},
 		{"a disk that is ahead does not begin to follow", beside(upToDate, Primary{DiskIsAhead: true, NamesPartner: true}), Verdict{Disk: upToDate}},
 		{"two Primaries may be a generation apart", beside(upToDate, Primary{Followed: true, IsOneOfTwo: true}), follows},
 		{"a follower may have the proposed generation first", beside(upToDate, Primary{Followed: true, ByProposal: true, DiskIsAhead: true}), follows},

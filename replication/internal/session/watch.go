@@ -24,7 +24,7 @@ type watch struct {
 	doubtedSince int64 // The start of the last silence in which Doubt was called.
 	peerLeaves   bool
 
-	conflictAt    int64 // When the peer reported a conflict in an epoch that it has not yet reported as stable, or 0.
+	conflictAt    int64 // When the status reported a conflict in an epoch that it has not yet reported as stable, or 0.
 	conflictEpoch uint32
 }
 
