@@ -1,9 +1,48 @@
-// Package backup copies frozen views of a resource into a place: a folder, here or on another machine, or a repository of restic.
+// Package backup copies a frozen view of a resource to a destination: a folder on this or another machine, or a restic
+// repository. Destination hides which of the two engines is in use.
 //
 //	view.View --> sender: read, hash, compare --> link: zstd, ssh --> folder.Writer --> qcow2
 //	          --> restic.Writer: a tree of pieces, through FUSE --> restic
 //
-// docs/internals/backup.md has both formats, and the reasons for them.
+// A backup has all volumes of a resource at one instant. Flags and stored keys call it a "state".
+// docs/internals/backup.md describes both formats, and the reasons for them.
+//
+// The files:
+//
+//	backup.go        Run, which makes one backup
+//	passes.go        the one or two passes over the volumes
+//	writer.go        the interface that both engines offer to Run
+//	sender.go        the pipeline that sends changed blocks to a folder
+//	destination.go   Destination: its syntax, and reading and maintaining it
+//	list.go          the listing of a destination that may not exist yet
+//	saved.go         the destination that the name of a resource stands for
+//	knownfolders.go  the IDs of the folders that this node has used
+//	differences.go   the blocks in which a backup differs from a volume
+//	generations.go   the data generations of a volume, without a view
+//	keys.go          the name and the credentials of a restic repository
+//	keyfiles.go      --password-file and --env-file
+//	inventory.go     the periodic listing and verification of repositories
+//	stall.go         the watchdog for a local folder that hangs
+//
+// The packages below:
+//
+//	model       the types and decisions that both engines share
+//	folder      the engine that stores chains of qcow2 images in a folder
+//	restic      the engine that stores in a restic repository
+//	link        the protocol to a folder on another machine
+//	block       blocks, their hashes, and batches of them
+//	qcow2       the image format
+//	confined    file access that cannot leave a folder
+//	envfile     the parser for --env-file
+//	setup       the configuration that is stored with each backup
+//	farcopy     the files of a scheduled backup on a node
+//	repeater    the command and the unit that run scheduled backups
+//	restore     restoring to a file, a disk or a resource
+//	unfinished  the daemon's record of a restore that has not ended
+//	undo        snapshots and rollbacks
+//	verbs       the command line
+//	hangtest    a folder that hangs, for tests
+//	e2e         tests on real daemons
 package backup
 
 import (
@@ -21,21 +60,22 @@ import (
 	"github.com/urbd/urbd/internal/view"
 )
 
-// These are the refusals that a caller may want to tell apart.
+// Callers tell these errors apart, for example to choose an exit code.
 var (
-	// ErrBusy says that another sender has the folder.
+	// ErrBusy means that another sender is using the destination.
 	ErrBusy = model.ErrBusy
-	// ErrNotFit says that this node gives no view, has no quorum, or has older data than the folder. Another node may be fit.
+	// ErrNotFit means that this node cannot open a view, has no quorum, or has older data than the newest backup.
+	// Another node may succeed.
 	ErrNotFit = errors.New("this node is not fit for a backup")
-	// ErrForeign says that the folder belongs to another volume.
+	// ErrForeign means that the destination has the backups of another volume.
 	ErrForeign = model.ErrForeign
-	// ErrDamaged says that a state is not as it was stored.
+	// ErrDamaged means that a backup is corrupt or has been modified.
 	ErrDamaged = model.ErrDamaged
-	// ErrVanished says that the folder of the earlier backups is not there.
+	// ErrVanished means that the destination of the earlier backups no longer exists.
 	ErrVanished = model.ErrVanished
 )
 
-// Keep says which states stay.
+// Retention is the policy that selects the backups to keep.
 type Keep = model.Keep
 
 // Options describe one backup.
@@ -44,20 +84,21 @@ type Options struct {
 	Node     string // The name of this node, which is stored with the state.
 	Place    Place
 
-	Keep    *Keep // If it is not nil, it is the folder's rule from now on.
-	Force   bool  // The folder takes the state though that is older than its newest, or of another volume.
-	AnyDate bool  // The folder takes the state though its newest has a later date.
-	// Origin names the state from which the resource has started anew. The folder takes the next state if that is its newest.
+	Keep    *Keep // If not nil, it replaces the destination's retention policy.
+	Force   bool  // Store the backup even if it is older than the newest one, or of another volume.
+	AnyDate bool  // Store the backup even if the newest one has a later date.
+	// Origin names the backup from which "init --from" has created the resource. If that is the destination's newest
+	// backup, the destination accepts the new resource's data.
 	Origin string
 
-	// Snapshot, unless it is empty, is the name under which the state stays. Such a state is of the instant at which the backup
-	// begins to read, however much it has to read.
+	// Snapshot, unless it is empty, is the name under which the backup is pinned. A snapshot has the data of the
+	// instant at which it begins, however much it has to read.
 	Snapshot string
-	IsUrgent bool // Somebody waits for the state, so no earlier states are read back.
+	IsUrgent bool // A user is waiting, so earlier backups are not verified.
 
-	// No folder is begun where an earlier backup has had one, unless Anew is true.
-	FolderID string // If it is not empty, it is the ID that the folder had.
-	Memory   string // If it is not empty, this node notes the IDs of its folders below this root of package kept.
+	// Unless Anew is set, a destination that has vanished is an error, and is not created again.
+	FolderID string // If not empty, it is the ID that the destination is expected to have.
+	Memory   string // If not empty, it is the root of the state files in which this node records those IDs.
 	Anew     bool
 
 	Attachments map[string][]byte // These small files are stored with the state.
@@ -66,7 +107,8 @@ type Options struct {
 	ScratchLimit int64
 	OpenView     func(view.Options) (view.Source, error)
 
-	// Admitted may be nil. It is called with the instant of each view that the place has agreed to take, before that is read.
+	// Admitted, unless it is nil, is called with the instant of each view that the destination has accepted, before the
+	// view is read.
 	Admitted func(time.Time)
 
 	Progress func(step Step, done, total int64) // It may be nil. The numbers are bytes of the volumes.
@@ -83,42 +125,44 @@ const (
 	CatchingUp Step = "copying what has changed meanwhile"
 	Pruning    Step = "verifying and pruning"
 
-	// Waiting may come at any time, and from any goroutine. It has no total, and only says that restic is making progress.
+	// Waiting may be reported at any time, and from any goroutine. It has no total, and only shows that restic is
+	// making progress.
 	Waiting Step = "waiting for restic"
 )
 
-// Result is what a backup has done. Newest and Name are also set after an error, if the folder was reached and is the resource's.
+// Result describes what Run has done. Newest and Name are also set after an error, if the destination was reached and
+// belongs to the resource.
 type Result struct {
-	Newest time.Time `json:"Newest"` // It is the instant of the folder's newest state, or zero.
-	Name   string    `json:"Name"`   // It is the name of that state.
-	IsNew  bool      `json:"IsNew"`  // This backup has made that state.
+	Newest time.Time `json:"Newest"` // The instant of the destination's newest backup, or zero.
+	Name   string    `json:"Name"`   // The name of that backup.
+	IsNew  bool      `json:"IsNew"`  // This run has stored that backup.
 
 	HasReadAll bool  `json:"HasReadAll"` // The changes were not known for some volume.
-	Read       int64 `json:"Read"`       // These bytes were read from the view.
-	Changed    int64 `json:"Changed"`    // In these bytes the state differs from what the folder had.
-	Sent       int64 `json:"Sent"`       // These bytes went to another machine.
-	Kept       int   `json:"Kept"`       // So many states does the folder have now.
+	Read       int64 `json:"Read"`       // The bytes read from the view.
+	Changed    int64 `json:"Changed"`    // The bytes that differ from the previous backup.
+	Sent       int64 `json:"Sent"`       // The bytes sent to another machine.
+	Kept       int   `json:"Kept"`       // The number of backups that the destination has now.
 
 	FolderID string   `json:"FolderID"`
-	Pinned   string   `json:"Pinned"`  // This state has writes that a forced one lacks, and is pinned for that reason.
-	Healed   bool     `json:"Healed"`  // The state before was damaged, and this one is whole.
-	Damaged  []string `json:"Damaged"` // These states of the folder are damaged.
-	Warning  string   `json:"Warning"` // What has failed, although the backup is good.
+	Pinned   string   `json:"Pinned"`  // The backup that was pinned because it has writes which a forced one lacks.
+	Healed   bool     `json:"Healed"`  // The previous backup was corrupt, and this one is intact.
+	Damaged  []string `json:"Damaged"` // The names of the destination's corrupt backups.
+	Warning  string   `json:"Warning"` // What has failed without harm to the new backup.
 }
 
-// mostMends is how often a backup begins again because a bad sector that it has met was mended, or because of errOvertaken or
-// view.ErrOverwritten.
+// maxRestarts limits how often Run starts over after view.ErrRepaired, view.ErrOverwritten or errFirstPassStale.
 const mostMends = 8
 
-// errOvertaken says that the first pass of a backup cannot be built on.
+// errFirstPassStale means that the second pass cannot build on the first.
 var errOvertaken = errors.New("a volume was added, removed or resized during the backup, or a scrub has found a difference. Repeat the command")
 
-// metDamage is damage that has come to light only while a state was stored or read back. The folder has noted it.
+// foundCorruption is corruption that was detected while a backup was stored or verified. The folder has recorded it.
 type metDamage struct{ error }
 
 func (m metDamage) Unwrap() error { return m.error }
 
-// Run makes one backup. If that turns out to stand on damaged blocks of a folder, it makes a second one, which heals them.
+// Run makes one backup. If that turns out to share corrupt blocks of a folder, Run makes a second one, which stores
+// those blocks again.
 func Run(ctx context.Context, o Options) (Result, error) {
 	if err := model.CheckSnapshotName(o.Snapshot); o.Snapshot != "" && err != nil {
 		return Result{}, err
@@ -141,7 +185,7 @@ func Run(ctx context.Context, o Options) (Result, error) {
 func (o Options) runOnce(ctx context.Context) (r Result, err error) {
 	// Nearly all memory is buffers without pointers, so a collection costs little, and the usual pace would double that memory.
 	defer debug.SetGCPercent(debug.SetGCPercent(25))
-	// A goroutine that waits for a disk keeps its share of the runtime for a while, and with few CPUs that leaves one idle.
+	// A goroutine that is blocked on a disk keeps its P for a while, which leaves a CPU idle if there are few.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(max(runtime.GOMAXPROCS(0), window+2)))
 	known, err := o.expectedID()
 	if err != nil {
@@ -157,7 +201,7 @@ func (o Options) runOnce(ctx context.Context) (r Result, err error) {
 	case errors.Is(err, model.ErrOlder), errors.Is(err, restic.ErrDoubted):
 		err = fmt.Errorf("%w: %w", ErrNotFit, err)
 	case errors.Is(err, ErrForeign), errors.Is(err, ErrDamaged):
-		r.Newest, r.Name = time.Time{}, "" // That state is no backup of this resource to rely on.
+		r.Newest, r.Name = time.Time{}, "" // That backup is not one that this resource can rely on.
 	}
 	return r, o.Place.explain(errors.Join(err, w.Close()))
 }
@@ -172,7 +216,7 @@ func (o *Options) progressOf(step Step) model.Progress {
 
 func (o *Options) run(ctx context.Context, w writer, known string, r *Result) error {
 	status := w.Status()
-	// Another folder with states is judged by those, because disks may take turns.
+	// A different folder that has backups is checked by its backups, because administrators rotate their backup disks.
 	if known != "" && status.ID != known && status.Newest == nil {
 		return ErrVanished
 	}

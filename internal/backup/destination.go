@@ -17,7 +17,7 @@ import (
 	"github.com/urbd/urbd/internal/pattern"
 )
 
-// A Place is where the states of a resource are: a folder, or a repository of restic.
+// A Destination is where the backups of a resource are stored: a folder, or a restic repository.
 type Place struct {
 	Host string // It is as ssh takes it, with or without a user. It is empty for this machine.
 	Path string
@@ -41,7 +41,7 @@ func (p Place) Kind() string {
 	return "folder"
 }
 
-// isFar reports whether ssh leads to the folder.
+// isRemote reports whether the folder is reached through ssh.
 func (p Place) isFar() bool { return p.Host != "" && !p.isHere }
 
 var (
@@ -89,7 +89,7 @@ func (p Place) String() string {
 	return p.Host + ":" + p.Path
 }
 
-// explain says of which folder an error is.
+// explain prefixes an error with the destination.
 func (p Place) explain(err error) error {
 	if err == nil {
 		return nil
@@ -101,13 +101,14 @@ func (p Place) explain(err error) error {
 type Reader interface {
 	stateReader
 
-	// Differences calls found for runs that cover all blocks in which a volume differs from present. Unless base is empty, present
-	// is known to have the data of the state with that name, which spares most reads. present may be nil then, and the runs may be
-	// longer. A run of zeroes is a hole of the state that has not been compared.
+	// Differences calls found for runs that cover all blocks in which a volume of the backup differs from present. If
+	// base is not empty, present is known to have the data of the backup with that name, which saves most reads.
+	// present may be nil then, and the runs may be longer than necessary. A run of zeroes is a hole in the backup that
+	// has not been compared.
 	Differences(ctx context.Context, volume int, present io.ReaderAt, base string, found func(block.Run), progress model.Progress) error
 }
 
-// stateReader has those methods of folder.Reader that every kind of place has.
+// backupReader has the methods that the readers of both engines have.
 type stateReader interface {
 	State() model.State
 	Attachments() (map[string][]byte, error)
@@ -121,7 +122,7 @@ type stateReader interface {
 // dial reaches another machine. Tests have their own.
 var dial = link.Dial
 
-// localWriter closes its folder with itself.
+// localWriter is a folder.Writer that also closes its folder.
 type localWriter struct {
 	*folder.Writer
 	dir *confined.Dir
@@ -172,7 +173,7 @@ func (p Place) Open(ctx context.Context, state string, stderr io.Writer) (Reader
 	return r, p.explain(err)
 }
 
-// Do carries out an order. progress may be nil.
+// Do carries out an operation on the destination. progress may be nil.
 func (p Place) Do(ctx context.Context, o model.Order, progress model.Progress, stderr io.Writer) (out model.Outcome, err error) {
 	if progress == nil {
 		progress = func(_, _ int64) {}
@@ -190,7 +191,8 @@ func (p Place) Do(ctx context.Context, o model.Order, progress model.Progress, s
 		out, err = repository.Do(ctx, o)
 		return out, p.explain(err)
 	}
-	// A unit has its own timeout for Watch, and begins no other look meanwhile. Tend and Repair report progress, and may flush for long.
+	// A unit has its own timeout for Watch, and starts no other poll meanwhile. Maintain and Repair report progress,
+	// and may flush for a long time.
 	isWatched := o.Task != model.Watch && o.Task != model.Tend && o.Task != model.Repair
 	if o.Task == model.Watch {
 		o.Task = model.Look
@@ -214,7 +216,7 @@ func (p Place) Do(ctx context.Context, o model.Order, progress model.Progress, s
 	return out, c.Close()
 }
 
-// List returns what the folder holds. It does not wait for a sender.
+// List returns the destination's backups. It does not wait for a sender.
 func (p Place) List(ctx context.Context, stderr io.Writer) (model.Listing, error) {
 	out, err := p.Do(ctx, model.Order{Task: model.Look}, nil, stderr)
 	return out.Listing, err
@@ -226,28 +228,29 @@ func (p Place) Create(ctx context.Context, stderr io.Writer) (id string, _ error
 	return out.ID, err
 }
 
-// Hold keeps a state, which is named as for Open, until holder releases it. It works beside a sender.
+// Pin keeps a backup, which is selected as for Open, until holder unpins it. It works while a sender is running.
 func (p Place) Hold(ctx context.Context, state, holder string, stderr io.Writer) (model.State, error) {
 	out, err := p.Do(ctx, model.Order{Task: model.Hold, State: state, Holder: holder}, nil, stderr)
 	return out.State, err
 }
 
-// Release ends the hold of holder, if there is one. With "" it ends all holds of the state.
+// Unpin removes the pin of holder, if there is one. With "" it removes all pins of the backup.
 func (p Place) Release(ctx context.Context, state, holder string, stderr io.Writer) error {
 	_, err := p.Do(ctx, model.Order{Task: model.Release, State: state, Holder: holder}, nil, stderr)
 	return err
 }
 
-// Suspect leaves the mark of a failed check, so that no state counts as whole until the next backup has read and healed them.
+// MarkSuspect records a failed check. No backup counts as verified then, until the next backup to a folder has read
+// them all, or a repository has been repaired.
 func (p Place) Suspect(ctx context.Context, state string, stderr io.Writer) error {
 	_, err := p.Do(ctx, model.Order{Task: model.Suspect, State: state}, nil, stderr)
 	return err
 }
 
-// Care says how a folder is tended.
+// Maintenance has the arguments of Maintain.
 type Care = model.Care
 
-// Tend reads states back and prunes, without a new state.
+// Maintain verifies and prunes the backups, without adding one.
 func (p Place) Tend(ctx context.Context, care Care, stderr io.Writer) (model.Listing, error) {
 	out, err := p.Do(ctx, model.Order{Task: model.Tend, Care: care}, nil, stderr)
 	return out.Listing, err

@@ -9,7 +9,8 @@ import (
 	"github.com/urbd/urbd/internal/view"
 )
 
-// This file finds out in which blocks the state of a folder differs from a volume, so that a restore can leave out the rest.
+// This file finds the blocks in which a backup in a folder differs from a volume, so that a restore can skip the
+// others.
 
 // folderReader is a folder.Reader here or on another machine.
 type folderReader interface {
@@ -28,7 +29,7 @@ func (r comparingReader) Differences(ctx context.Context, volume int, present io
 			return nil
 		})
 	}
-	// So many blocks of zeroes in the state count as different. To zero them is quicker than to read them, and sends nothing.
+	// A hole of this many blocks counts as different. Zeroing it is quicker than reading it, and sends no data.
 	const longHole = 64 << 20 / block.Size
 	state := r.State()
 	size := state.Volume(volume).Size
@@ -50,14 +51,14 @@ func (r comparingReader) Differences(ctx context.Context, volume int, present io
 	return nil
 }
 
-// A comparison is one batch on its way.
+// A comparison is one batch in flight.
 type comparison struct {
 	buffer    []byte
 	differing []block.Run
 	ended     chan error
 }
 
-// compare reads one batch after the other, and has a window of them hashed and compared meanwhile.
+// compare reads the batches in order, and keeps up to window of them in flight while they are hashed and compared.
 func (r comparingReader) compare(ctx context.Context, volume int, present *io.SectionReader, part block.Run, found func(block.Run)) (err error) {
 	var queue []*comparison
 	finishFirst := func() *comparison {
@@ -82,7 +83,7 @@ func (r comparingReader) compare(ctx context.Context, volume int, present *io.Se
 		run := block.Run{First: next, Count: min(block.PerBatch, part.End()-next)}
 		data := c.buffer[:run.Count*block.Size]
 		n, unreadable := present.ReadAt(data, run.First*block.Size)
-		if unreadable != nil && run.First*block.Size+int64(n) < present.Size() { // The write may mend that, or says what is wrong.
+		if unreadable != nil && run.First*block.Size+int64(n) < present.Size() { // The write may repair the sector, or else reports the error.
 			c.differing = []block.Run{run}
 			c.ended <- nil
 			continue

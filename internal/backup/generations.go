@@ -8,8 +8,8 @@ import (
 	"github.com/urbd/urbd/internal/view"
 )
 
-// LineageOf returns what a daemon tells of the generations of a volume, without a view. It has to know all that a view
-// knows, or a node would disown a state that it can build on.
+// GenerationsOf returns the data generations of a volume from the daemon's status, without a view. It must return all
+// that a view does, or a node would reject a backup that it can build on.
 func LineageOf(r *control.Resource, d *control.Device) view.Lineage {
 	if d.Info.DiskState == genl.Diskless {
 		return view.LineageOf(d.Stats.ExposedDataUUID, nil)

@@ -17,7 +17,8 @@ import (
 
 // This file lets a node notice that states have vanished from a repository, or that it is damaged.
 
-// memory finds the resource that has the repository as its home. Otherwise it takes one without a home that this node has sent there.
+// memory returns where this node keeps its records of the repository. They belong to the resource that has it as its
+// saved destination, or else to a resource without one that this node has backed up there.
 func (p Place) memory() restic.Memory {
 	m := restic.Memory{VarLib: folders.VarLib, Place: p.String()}
 	if m.Resource = farcopy.ResourceAt(m.Place); m.Resource != "" {
@@ -34,8 +35,9 @@ func (p Place) memory() restic.Memory {
 	return m
 }
 
-// RefreshInventories lists the repositories of some resources, unless this node has done so lately. No unit does that for a resource
-// that has only snapshots. It takes a few seconds at most, and leaves the rest to the next call. A failure leaves what was known.
+// RefreshInventories lists the repositories of some resources, unless this node has done so lately. No unit does that
+// for a resource that has only snapshots. It takes a few seconds at most, and leaves the rest to the next call. After a
+// failure the old inventory stays.
 func RefreshInventories(resources []string) {
 	const startLimit, timeout, period = 2 * time.Second, 5 * time.Second, 10 * time.Minute
 	began := time.Now()
@@ -48,7 +50,7 @@ func RefreshInventories(resources []string) {
 			continue
 		}
 		look, repeated := farcopy.LastInventory(resource), farcopy.Look(resource)
-		isDue := time.Since(look).Abs() >= period && (repeated == nil || !repeated.IsAtWork) // A unit looks twice as often.
+		isDue := time.Since(look).Abs() >= period && (repeated == nil || !repeated.IsAtWork) // A running unit polls twice as often.
 		if !isDue && !p.hasChangedSince(look) {
 			continue
 		}
@@ -60,7 +62,8 @@ func RefreshInventories(resources []string) {
 	}
 }
 
-// hasChangedSince goes by the files that a listing reads. It returns false unless the repository is on this machine, and answers.
+// hasChangedSince reports whether a file that a listing reads has been modified. It returns false unless the repository
+// is on this machine, and answers.
 func (p Place) hasChangedSince(look time.Time) bool {
 	const timeout = 500 * time.Millisecond
 	if !filepath.IsAbs(p.Restic) {
@@ -86,7 +89,7 @@ func (p Place) hasChangedSince(look time.Time) bool {
 	}
 }
 
-// ReadBackIdleRepositories does the daily read-back for each repository of this node that has no repeated backup.
+// ReadBackIdleRepositories does the daily verification of each repository of this node that has no schedule.
 func ReadBackIdleRepositories(ctx context.Context, stderr io.Writer) (failures error) {
 	for _, f := range kept.Place.Find(folders.VarLib, "") {
 		p, isKnown, err := PlaceOf(f.Resource)

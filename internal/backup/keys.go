@@ -38,8 +38,8 @@ func parseRestic(location string) (_ Place, err error) {
 	return Place{Restic: location}, err
 }
 
-// WithKeys returns the place with the password and the variables in two files, either of which may be "". What they leave open
-// is taken from a resource of this node that has the same repository.
+// WithKeys returns the destination with the password and the variables from two files, either of which may be "".
+// Whatever the files do not set is taken from a resource of this node that has the same repository.
 func (p Place) WithKeys(passwordFile, envFile string) (_ Place, err error) {
 	if p.Restic == "" && passwordFile+envFile != "" {
 		return p, errors.New("only a destination that begins with restic: has a password and keys. Leave out --password-file and --env-file, and know that a folder is not encrypted")
@@ -63,7 +63,7 @@ func (p Place) WithKeys(passwordFile, envFile string) (_ Place, err error) {
 	return p, nil
 }
 
-// repository is for a place that is one. alive may be nil.
+// repository returns the restic engine for p, which must be a repository. alive may be nil.
 func (p Place) repository(stderr io.Writer, alive func()) (*restic.Repository, error) {
 	p, err := p.WithKeys("", "")
 	if err != nil {

@@ -11,9 +11,10 @@ import (
 	"github.com/urbd/urbd/internal/kept"
 )
 
-// A sender remembers each folder that it has used, so that it can tell one that has vanished from one that is new.
+// A sender records the ID of each folder that it has used, so that it can tell a folder that has vanished from a new
+// one.
 
-// known returns the note of the folder, with an ID.
+// known returns this node's record of the destination, with the given ID.
 func (o *Options) known(id string) kept.FolderNote {
 	place := o.Place
 	place.Path = filepath.Clean(place.Path)
@@ -38,7 +39,7 @@ func (o *Options) expectedID() (string, error) {
 	return id, err
 }
 
-// remember does not fail, because a backup is worth more than this memory.
+// remember records the folder's ID. A failure is only a warning, because the backup matters more than the record.
 func (o *Options) remember(id string) {
 	if o.Memory == "" {
 		return

@@ -9,7 +9,7 @@ import (
 	"github.com/urbd/urbd/internal/backup/model"
 )
 
-// Look is List for a sender: a folder that its first backup would make or fill has no states, and is no error.
+// ListOrEmpty is like List, but returns an empty listing for a destination that the first backup has yet to create.
 func (p Place) Look(ctx context.Context, stderr io.Writer) (model.Listing, error) {
 	l, err := p.List(ctx, stderr)
 	if errors.Is(err, confined.ErrNotMade) || errors.Is(err, model.ErrNoCatalog) {

@@ -12,13 +12,14 @@ import (
 	"github.com/urbd/urbd/internal/view"
 )
 
-// While a view is frozen, each first write to a block that is still to be read waits for a read of the disk. That would halve
-// the applications' rate for as long as it takes to read a whole volume. Such a backup therefore makes two passes. The first
-// reads from a thawed view, which only notes the changes. The second reads those changes from a frozen one, and the state is
-// of that view's instant: any other block has not been written since before the first pass. A snapshot makes one frozen
-// pass in any case, because it is to have the data from when it was asked for.
+// While a view is frozen, the first write to each block that is still to be read waits for a read of the disk. That
+// would halve the applications' write rate for as long as it takes to read a whole volume. A backup that reads
+// everything therefore makes two passes. The first reads from a thawed view, which only tracks changes. The second
+// reads those changes from a frozen view, and the backup is of that view's instant, because no other block has been
+// written since before the first pass. A snapshot always makes one frozen pass, because it must have the data from when
+// it was requested.
 
-// send gives the folder all blocks of a state. It has a view open no longer than it reads from it.
+// send stores all blocks of a backup. It keeps each view open only while it reads from it.
 func (o *Options) send(ctx context.Context, w writer, status model.Status, r *Result) error {
 	first, err := o.openView(status)
 	if err != nil {
@@ -49,8 +50,8 @@ func (o *Options) send(ctx context.Context, w writer, status model.Status, r *Re
 	return o.pass(ctx, w, second, CatchingUp, r)
 }
 
-// mayBuildOn reports whether two views have the same volumes, and no block has come into doubt that the first pass has
-// taken without a question.
+// mayBuildOn reports whether two views have the same volumes, and the second has no disputed block that the first pass
+// has stored as undisputed.
 func mayBuildOn(first, second view.View) bool {
 	for number, doubted := range second.Info().Doubted {
 		for _, d := range doubted {
@@ -104,13 +105,14 @@ func (o *Options) viewOptions(status model.Status, since string) view.Options {
 		Once: o.Place.Restic == "", GivesWay: true, IsUrgent: o.IsUrgent, Force: o.Force}
 }
 
-// openView opens a view whose changes are all that the folder lacks.
+// openView opens a view whose changes cover all that the destination lacks.
 func (o *Options) openView(status model.Status) (view.Source, error) {
 	since := ""
 	if status.Newest != nil && !o.Force {
 		since = status.Newest.Mark
 	}
-	// Changes mean nothing for a volume that the folder lacks, and are in doubt for one that has another size there.
+	// The tracked changes are useless for a volume that the destination lacks, and unreliable for one that has another
+	// size there.
 	isInDoubt := func(volume view.Volume) bool {
 		stored := status.Newest.Volume(volume.Number())
 		_, isKnown := volume.Changes()

@@ -12,8 +12,9 @@ import (
 	"github.com/urbd/urbd/internal/remote"
 )
 
-// FindPlace is ParsePlace for a word that may also be the name of a resource. That stands for the place of the resource's
-// repeated backup or of its snapshots, unless a backup in the working folder has that name too.
+// FindDestination is like ParseDestination, but word may also be the name of a resource. That stands for the
+// destination of the resource's schedule or snapshots, unless the working directory has a backup folder of the same
+// name.
 func FindPlace(word string) (Place, error) {
 	if _, err := os.Stat(filepath.Join(word, "catalog.json")); err == nil || word == "" || strings.ContainsAny(word, "/:") {
 		return ParsePlace(word)
@@ -24,7 +25,8 @@ func FindPlace(word string) (Place, error) {
 	return ParsePlace(word)
 }
 
-// PlaceOf returns the place for which the name of a resource stands. isKnown is false if this node knows of none.
+// DestinationOf returns the destination that the name of a resource stands for. isKnown is false if this node knows of
+// none.
 func PlaceOf(resource string) (_ Place, isKnown bool, _ error) {
 	h, isRepeated, err := farcopy.HomeOf(resource)
 	if h == nil || err != nil {
@@ -34,7 +36,8 @@ func PlaceOf(resource string) (_ Place, isKnown bool, _ error) {
 	return p, true, err
 }
 
-// AtHome returns the place that a home names. A node reaches its own folder without ssh, unless a schedule says otherwise.
+// FromSaved converts a saved destination. A node reaches its own folder without ssh, unless a schedule names it with a
+// host.
 func AtHome(h *farcopy.Home, isRepeated bool) (Place, error) {
 	p, err := ParsePlace(h.Place)
 	p.Keys = h.Keys
@@ -42,7 +45,7 @@ func AtHome(h *farcopy.Home, isRepeated bool) (Place, error) {
 	return p, err
 }
 
-// noteDamage lets health know of damaged snapshots, at which no unit looks unless a backup is repeated.
+// noteDamage records corrupt snapshots for health, because without a schedule no unit polls the destination.
 func noteDamage(l model.Listing) {
 	var damaged []string
 	for _, s := range l.States {

@@ -15,20 +15,21 @@ import (
 // folder can compare.
 const window = 16
 
-// A sender sends volumes to a folder. Each batch is read, hashed and compared in a goroutine of its own, and is put in its turn.
+// A sender sends volumes to a folder. Each batch is read, hashed and compared in a goroutine of its own, and the
+// batches are stored in order.
 type sender struct {
 	w           blockWriter
 	from        view.Source
 	progress    model.Progress
-	done, total int64 // done has the bytes of the volumes that are behind.
+	done, total int64 // done has the bytes of the finished volumes.
 	read        int64 // These bytes have been read from the view.
 	spare       []*job
 	stored      int64 // The folder has only zeroes of the present volume from this block on.
 }
 
-// A job is one batch on its way.
+// A job is one batch in flight.
 type job struct {
-	wanted []block.Run // These blocks are looked at. The runs of zeroes are holes.
+	wanted []block.Run // The blocks to compare. The runs of zeroes are holes.
 	buffer []byte
 	batch  block.Batch // These blocks differ from the folder's.
 	ended  chan error
@@ -55,7 +56,8 @@ func (s *sender) sendVolume(ctx context.Context, v view.Volume) (err error) {
 	var queue []*job
 	defer func() {
 		for _, j := range queue {
-			// No read may outlast the view. A mend breaks the view, so other reads may have failed before the one that tells of it.
+			// No read may outlast the view. A repair breaks the view, so other reads may have failed before the one
+			// that reports the repair.
 			if other := <-j.ended; errors.Is(other, view.ErrMended) && errors.Is(err, view.ErrBroken) {
 				err = other
 			}
@@ -105,8 +107,8 @@ func (s *sender) put(v view.Volume, j *job) error {
 	return s.w.Put(&j.batch)
 }
 
-// checkUndoubted refuses to replace a stored block by one of two copies that differ. The folder is the third vote then, and a
-// node whose copy it has is fit.
+// checkUndisputed refuses to replace a stored block with one on which the disks disagree. The folder acts as a third
+// vote: a node whose copy matches the stored block may go on.
 func (s *sender) checkUndoubted(v view.Volume, changed []block.Run) error {
 	for _, d := range s.from.Info().Doubted[v.Number()] {
 		for _, r := range changed {
@@ -170,8 +172,8 @@ func extentAt(v view.Volume, first, end int64) (block.Run, error) {
 	return block.Run{First: first, Count: max(block.Count(length), 1)}, err
 }
 
-// outsideOfDoubt ends a hole before a doubted block, and has such a block read. A hole is not compared with the folder, so
-// it would count as a difference.
+// splitAtDisputed cuts a hole at a disputed block, so that this block is read. A hole is not compared with the folder,
+// so it would count as a difference.
 func outsideOfDoubt(extent block.Run, doubted []view.Range) block.Run {
 	for _, d := range doubted {
 		switch first, end := d.Offset/block.Size, block.Count(d.End()); {
@@ -215,7 +217,8 @@ func (j *job) prepare(from view.Source, v view.Volume, w blockWriter, stored int
 	return nil
 }
 
-// keepDifferences takes the blocks out of b whose hashes are theirs, and turns blocks of zeroes into runs without data.
+// keepDifferences removes the blocks from b whose hashes equal theirs, and turns blocks of zeroes into runs without
+// data.
 func keepDifferences(b *block.Batch, theirs []block.Hash) {
 	var runs []block.Run
 	from, to := 0, 0

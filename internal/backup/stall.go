@@ -15,7 +15,8 @@ import (
 	"github.com/urbd/urbd/internal/proc/procfs"
 )
 
-// This file gives up a folder on this machine whose disk or share hangs. No context ends a system call that waits for a hard mount.
+// This file times out calls to a local folder whose disk or network share hangs. A context cannot cancel a system call
+// that waits for a hard mount.
 
 // folderTimeout is for how long such a folder may make no progress. Only tests change it.
 var folderTimeout = 150 * time.Second
@@ -82,7 +83,7 @@ func (w *watchdog) run(do func(*watchedCall) error) error {
 	return err
 }
 
-// guarded keeps a call that has been given up from calling back.
+// guarded wraps a callback, so that it counts as progress and is no longer called once the call has timed out.
 func guarded[T any](c *watchedCall, callback func(T) error) func(T) error {
 	if callback == nil {
 		return nil

@@ -24,7 +24,7 @@ type writer interface {
 	Close() error
 }
 
-// openWriter is folder.OpenWriter.
+// openWriter opens the engine for the destination. known is as for folder.OpenWriter.
 func (o *Options) openWriter(ctx context.Context, known string) (writer, error) {
 	p := o.Place
 	if p.Restic != "" {
@@ -61,8 +61,8 @@ type blockWriter interface {
 	Close() error
 }
 
-// folderWriter is the writer of a folder. It names a snapshot by an order. No other sender
-// can take that name or prune that state, because the blockWriter has the folder meanwhile.
+// folderWriter is the writer for a folder. It names a snapshot by pinning it in a separate operation. No other sender
+// can take that name or prune that backup meanwhile, because the blockWriter has the lease.
 type folderWriter struct {
 	blockWriter
 	place  Place
@@ -103,7 +103,7 @@ func (w *folderWriter) Commit(context.Context) (_ model.State, err error) {
 	return w.state, err
 }
 
-// Prune names only a state that it has read back whole.
+// Prune also names the snapshot, but only if the new backup has been verified.
 func (w *folderWriter) Prune(ctx context.Context, progress model.Progress) (model.Pruned, error) {
 	left, err := w.blockWriter.Prune(ctx, progress)
 	if err == nil && left.Damage == "" && w.snapshot != "" {

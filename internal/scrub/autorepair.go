@@ -12,9 +12,10 @@ import (
 	"github.com/urbd/urbd/internal/scrub/scrubbed"
 )
 
-// This file mends the blocks that need no administrator, whoever has met them, and saves and counts the rotten ones.
+// This file repairs the blocks that need no administrator's decision, whether a scrub or a read has found them. It
+// saves and counts the corrupt copies.
 
-// mends is what a keeper knows of such mends.
+// autoRepairs is a manager's state for such repairs.
 type mends struct {
 	asideTurn chan struct{} // It has an element while MendAside runs.
 	saveTurn  chan struct{} // Its holder owns the next three fields.
@@ -30,7 +31,7 @@ func newMends() mends {
 	return mends{asideTurn: make(chan struct{}, 1), saveTurn: make(chan struct{}, 1)}
 }
 
-// tally counts mended blocks.
+// repairCounts counts repaired blocks.
 type tally struct {
 	blocks, rotten uint64
 	rottenOn       uint32
@@ -60,8 +61,8 @@ func take(ctx context.Context, turn chan struct{}) error {
 	}
 }
 
-// MendAside mends a block that is not disputed, outside of a scrub. The daemon does so as soon as a read has met the block, so
-// it is often quicker than the scrub whose read that was. The scrub counts the block all the same.
+// AutoRepair repairs an undisputed block outside of a scrub. The daemon calls it as soon as a read has failed, so it is
+// often quicker than the scrub whose read that was. The scrub counts the block all the same.
 func (k *Keeper) MendAside(ctx context.Context, volume uint32, b mend.Block) (mend.Outcome, error) {
 	if err := take(ctx, k.mends.asideTurn); err != nil {
 		return mend.Left, err
@@ -85,8 +86,8 @@ func (k *Keeper) awaitMendAside(ctx context.Context) error {
 	return err
 }
 
-// mend mends a block. The policy counts only in a dispute. Other wrong copies are saved apart from those of a repair, so that
-// its undo does not bring rot back.
+// repair repairs a block. The policy applies only in a dispute. Copies that a checksum has shown to be wrong are saved
+// separately from those of --repair, so that --undo does not bring corruption back.
 func (k *Keeper) mend(ctx context.Context, volume uint32, copies mend.Volume, b mend.Block, p mend.Policy) (mend.Outcome, error) {
 	if !b.IsDisputed() {
 		p.Keep = nil
@@ -131,7 +132,7 @@ func (k *Keeper) lastView() View {
 	return k.view
 }
 
-// saveRotten appends to the file of the day.
+// saveCorrupt appends a block to the day's file of corrupt copies.
 func (k *Keeper) saveRotten(ctx context.Context, b scrubbed.Block) error {
 	m, view := &k.mends, k.lastView()
 	if !view.Home.Stores() {

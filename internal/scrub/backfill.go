@@ -14,17 +14,18 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file has a disk learn the checksums that it lacks, after a crash or a write of a part of a block. The disk knows which
-// pages those are, and asks the other copies itself. So nothing is stored here, and the learner only chooses the time.
+// This file backfills the checksums that a disk lacks after a crash or a partial write of a block. The disk knows which
+// pages those are, and asks the other copies itself. So the backfiller stores nothing, and only chooses the time.
 
 const (
-	// learnAfter leaves the disks to a fail-over, and to the services that start after it.
+	// backfillAfter leaves the disks to a failover, and to the services that start after it.
 	learnAfter = 3 * time.Second
 	// roundEvery keeps the learner from chasing a block that is written again and again.
 	roundEvery = 30 * time.Second
-	// surveyRest says how much longer than the read of a region's index a survey rests after it.
+	// After each read of a region's index, a survey pauses for surveyRest times as long as that read has taken.
 	surveyRest = 4
-	// mostAhead is for how much of a volume the checksums are read without a rest. That takes a spinning disk seven seconds.
+	// mostAhead limits the part of a volume whose checksums are prefetched without a pause. That takes a spinning disk
+	// seven seconds.
 	mostAhead = 1 << 40
 
 	// A page whose copies differ, or about which no peer can be asked, is tried again after pauses that grow up to these.
@@ -32,19 +33,20 @@ const (
 	longestLonePause    = 24 * time.Hour
 )
 
-// Sums says that our disk of a volume stores checksums. Without Bytes it does not.
+// Checksums describes the stored checksums of our disk of a volume. Bytes is 0 if the disk has none.
 type Sums struct {
-	Life  uint64 // It is another number whenever the disk begins anew with them, or has moved them.
+	Life  uint64 // It changes whenever the disk resets or moves its checksums.
 	Bytes uint64 // The size of the data that can have them.
 }
 
-// Turn lets the resources of a daemon learn one page at a time. They may share their disks, and have all crashed together.
+// BackfillLock lets the resources of a daemon backfill only one page at a time. They may share their disks, and have
+// all crashed together.
 type Turn chan struct{}
 
 // NewTurn returns the Turn of a daemon.
 func NewTurn() Turn { return make(Turn, 1) }
 
-// learning is what a keeper has for the learning of checksums.
+// backfillState is what the backfillers of a manager share.
 type learning struct {
 	turn     Turn
 	pacer    *pacer
@@ -52,7 +54,7 @@ type learning struct {
 	learners map[uint32]*learner // By volume. Keeper.mu guards it.
 }
 
-// chance is all that decides whether a page can be learnt or mended.
+// conditions has all that decides whether a page can be backfilled or repaired.
 type chance struct {
 	good, primaries uint32
 	bytes           uint64
@@ -74,7 +76,7 @@ func (s pageSet) has(at uint64) bool { region, bit := placeOfPage(at); return s[
 
 func (s pageSet) add(at uint64) { region, bit := placeOfPage(at); s[region] |= bit }
 
-// learner goes over the pages of one disk in rounds.
+// backfiller computes the missing checksums of one disk, page by page, in rounds.
 type learner struct {
 	k      *Keeper
 	volume uint32
@@ -119,7 +121,7 @@ func (k *Keeper) steerLearning(ctx context.Context, view *View) {
 	}
 }
 
-// SumsLack says that our disk of a volume has begun to lack checksums. It does not block.
+// ChecksumsMissing tells the manager that our disk of a volume has begun to lack checksums. It does not block.
 func (k *Keeper) SumsLack(volume uint32) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -151,8 +153,8 @@ func (s *learner) run(ctx context.Context) {
 	}
 }
 
-// awaitRound returns when the next round is due. It sets no timer until something lacks. A disk does not tell of further
-// blocks in a region that lacks some, so the rounds go on while anything is left.
+// awaitRound returns when the next round is due. It sets no timer until checksums are missing. A disk does not report
+// further blocks in a region that already lacks some, so the rounds go on while anything is left.
 func (s *learner) awaitRound(ctx context.Context, isLeft bool) error {
 	if !isLeft {
 		select {
@@ -237,7 +239,7 @@ func (s *learner) round(ctx context.Context) (isLeft bool, _ error) {
 	return err != nil || len(pages)+len(s.suspects) > 0, err
 }
 
-// considerRetry forgets which pages were tried, if the chance has changed or their pause is over.
+// considerRetry forgets which pages were tried, if the conditions have changed or the backoff is over.
 func (s *learner) considerRetry(now time.Time) {
 	if c := s.latestChance(); c != s.chance {
 		s.chance, s.retries = c, 0
@@ -271,7 +273,7 @@ func (s *learner) learn(ctx context.Context, at uint64) error {
 	return err
 }
 
-// compare has the copies of a page compared by looks, which mends what can be mended, and stores a finding for the rest.
+// compare compares the copies of a page, which repairs what can be repaired, and stores a finding for the rest.
 func (s *learner) compare(ctx context.Context, at uint64) error {
 	if at < s.chance.bytes {
 		page := mend.Range{Offset: at, Bytes: uint32(min(checksum.PageBytes, s.chance.bytes-at))}

@@ -14,8 +14,8 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file has the errand that brings back one block which a resync has saved. The target of that resync has the file,
-// and only the Primary can write, so the Primary may have to ask for the two copies. They come in notes.
+// This file has the one-off job --bring-back, which restores one block that a resync has saved. The target of that
+// resync has the file, and only the Primary can write, so the Primary may have to fetch the two copies in notes.
 
 const (
 	pieceBytes    = 2048 // So many fit into a note.
@@ -86,7 +86,7 @@ func (k *Keeper) readCopies(wanted SavedBlock) ([]byte, error) {
 
 func (j *job) fetchCopies(ctx context.Context, node uint8, wanted SavedBlock) (both []byte, _ error) {
 	for len(j.k.pieces) > 0 {
-		<-j.k.pieces // An earlier errand has given up on it.
+		<-j.k.pieces // An earlier job has abandoned this piece.
 	}
 	if err := j.k.res.Send(ctx, node, Note{Wanted: &wanted}); err != nil {
 		return nil, err

@@ -11,8 +11,8 @@ import (
 
 // This file has the commands of an administrator. They only change the record.
 
-// Begin begins a scrub or an errand. It goes on with a scrub of the same options that has not finished, unless anew is set.
-// It changes nothing if such a scrub is running already.
+// Begin starts a scrub or a one-off job. It resumes an unfinished scrub with the same options, unless anew is set. It
+// changes nothing if such a scrub is running already.
 func (k *Keeper) Begin(o control.ScrubOptions, anew bool) error {
 	view := k.res.View()
 	k.followData(view)

@@ -44,7 +44,8 @@ type faultsFile struct {
 	Volumes map[uint32]diskFaults `json:"volumes"`
 }
 
-// faultBook has the faults of a resource's disks. Its file system may hang, so only a goroutine of its own writes.
+// faultCounters has the faults of a resource's disks. The file system may hang, so a goroutine of its own writes the
+// file.
 type faultBook struct {
 	home *kept.Home
 	log  zerolog.Logger
@@ -77,7 +78,7 @@ func (b *faultBook) load() {
 	b.beginWriting()
 }
 
-// add does not block.
+// add counts more faults of a volume's disk. It does not block.
 func (b *faultBook) add(v Volume, more Faults) {
 	if v.Stamp == 0 {
 		return // The disk has gone.

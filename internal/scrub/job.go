@@ -18,8 +18,9 @@ import (
 // This file runs a scrub from its position to its end, and waits while something keeps it from going on.
 
 const (
-	// manyBlocks is how many blocks may differ before a repair asks. Rot hits single blocks. So many are rather the work of
-	// a resync in the wrong direction, or of a write to a lower disk, and then the majority may be wrong.
+	// manyBlocks is how many blocks may differ before a repair asks for confirmation. Silent corruption hits single
+	// blocks. This many are more likely the work of a resync in the wrong direction, or of a write to a lower disk, and
+	// then the majority may be wrong.
 	manyBlocks = 2000
 
 	reportEvery  = 500 * time.Millisecond
@@ -29,7 +30,7 @@ const (
 
 var errManyDiffer = fmt.Errorf("more than %d blocks differ", manyBlocks)
 
-// job is a scrub or an errand while this node runs it.
+// job is a scrub or a one-off job while this node runs it.
 type job struct {
 	k        *Keeper
 	begunAs  *control.Scrub
@@ -126,7 +127,7 @@ func (j *job) progress() {
 	}
 }
 
-// scrub runs the passes, and goes on after each error that passes.
+// scrub runs the passes, and retries after each transient error.
 func (j *job) scrub(ctx context.Context) error {
 	backoff := pause.Backoff{First: firstPause, Max: longestPause}
 	for {
@@ -149,7 +150,7 @@ func (j *job) scrub(ctx context.Context) error {
 	}
 }
 
-// whyWaiting reports whether an error may pass by itself, and puts it into words.
+// whyWaiting reports whether an error is transient, and describes it.
 func whyWaiting(err error) (why string, passes bool) {
 	if o, ok := errors.AsType[obstacle](err); ok {
 		return o.Error(), true
@@ -241,7 +242,7 @@ func (j *job) save(ctx context.Context, volume uint32, c mend.Change) error {
 	return nil
 }
 
-// noteCount stores how many blocks the job has saved, so that an undo misses those that the file loses.
+// noteCount stores how many blocks the job has saved, so that an undo notices if the file has lost some.
 func (j *job) noteCount(ctx context.Context) {
 	if j.appended == 0 {
 		return
@@ -255,10 +256,11 @@ func (j *job) noteCount(ctx context.Context) {
 	}
 }
 
-// filePatience is for how long a job waits for the file system of the saved blocks.
+// fileTimeout is how long a job waits for the file system of the saved blocks.
 const filePatience = time.Minute
 
-// aside runs f, which may hang on a file system, and waits for it only as long as that makes sense.
+// withFileTimeout runs f, which may hang on a file system, in a goroutine, and waits for it until fileTimeout or the
+// end of ctx.
 func aside[T any](ctx context.Context, f func() (T, error)) (none T, _ error) {
 	var value T
 	ended := make(chan error, 1)

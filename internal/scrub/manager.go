@@ -20,7 +20,7 @@ import (
 // storeEvery is how often mere progress is written to the file.
 const storeEvery = 10 * time.Second
 
-// Keeper keeps the record of a resource's scrubs, and runs those for which this node is responsible.
+// Manager keeps the record of a resource's scrubs, and runs those for which this node is responsible.
 type Keeper struct {
 	*gossip.Keeper[Note, control.Scrubs]
 	res  Resource
@@ -45,7 +45,7 @@ type Keeper struct {
 	stamps   gossip.Stamps            // The disks that known belongs to.
 	shelved  fileRecord               // A record that counts again when one of its disks is attached.
 	isLoaded bool                     // The file has been read.
-	early    map[uint8]*control.Scrub // The complete scrub that a peer has told, while it is ahead of the latest one.
+	early    map[uint8]*control.Scrub // The complete scrub that a peer has sent, while it is ahead of the latest one.
 }
 
 // NewKeeper returns a keeper that does nothing until Run is called.
@@ -141,7 +141,8 @@ func (k *Keeper) shelve(record fileRecord) {
 	merge(&k.shelved.Scrubs, record.Scrubs)
 }
 
-// followData applies rule 5. A node without a disk must not bring its record to new data of the same name.
+// followData applies the rule "the record follows the data". A node without a disk must not carry its record over to
+// new data of the same name.
 func (k *Keeper) followData(view View) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -169,7 +170,7 @@ func (k *Keeper) followData(view View) {
 func (k *Keeper) storeRecord(isLast bool) {
 	k.mu.Lock()
 	record := fileRecord{Version: recordVersion, Stamps: maps.Clone(k.stamps), Scrubs: k.known}
-	// A file that has not been held against our disks yet must stay.
+	// A file that has not been compared with our disks yet must stay.
 	mayStore := k.isLoaded && record.Since != 0 && !k.shelved.Stamps.Overlap(k.stamps) && (len(k.stamps) > 0 || len(k.shelved.Stamps) == 0 || record.Latest != nil)
 	k.mu.Unlock()
 	old := k.storedAs
@@ -200,7 +201,7 @@ func (k *Keeper) notesFor(has *control.Scrubs, isHello bool, self uint8) (notes 
 	return notes
 }
 
-// dueScrub returns the scrub that this node has to run, or nil. An errand comes first.
+// dueScrub returns the scrub that this node has to run, or nil. A one-off job comes first.
 func (k *Keeper) dueScrub(view *View) *control.Scrub {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -17,9 +17,10 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file has two errands: it takes a repair back, and gives a lost block up.
+// This file has two one-off jobs: --undo reverts a repair, and --give-up zeroes a lost block.
 
-// insist repeats f while it is interrupted. An errand does not wait for long, because its administrator does.
+// retryInterrupted calls f, with exponential backoff, until it returns anything but repair.ErrInterrupted. It gives up
+// when the delay exceeds longestPause, because an administrator's command is waiting for the result.
 func insist(ctx context.Context, f func() error) (err error) {
 	backoff := pause.Backoff{First: firstPause}
 	for {
@@ -33,7 +34,8 @@ func insist(ctx context.Context, f func() error) (err error) {
 	}
 }
 
-// giveUp writes zeroes over those sectors of a block that no good disk can read. Mended counts the block then.
+// giveUp writes zeroes over those sectors of a block that no good disk can read. The block then counts as automatically
+// repaired.
 func (j *job) giveUp(ctx context.Context) error {
 	place := *j.s.Options.GiveUp
 	place.Offset -= place.Offset % unit.BlockSize
@@ -164,7 +166,7 @@ func (j *job) checkAllSaved(saved savedBlocks) error {
 type savedBlocks struct {
 	files   []scrubbed.File
 	nodes   uint32
-	last    map[control.ScrubPlace]int // Which record is the last one of each block. The repair of an earlier one came to nothing.
+	last    map[control.ScrubPlace]int // The number of each block's last record. The repair behind an earlier record was never written.
 	records uint64
 	damage  error
 }

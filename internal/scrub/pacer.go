@@ -17,13 +17,13 @@ import (
 const (
 	// sampleEvery is how often the latencies are fetched from the engine at most.
 	sampleEvery = 2 * time.Millisecond
-	// wake is for how long after a look a request may still be late because of it.
+	// wake is how long after a comparison a request may still be late because of it.
 	wake = 2 * time.Millisecond
 	// catchUp is how much lost time a scrub with a rate may make up for.
 	catchUp = 100 * time.Millisecond
 )
 
-// pacer lets the looks of a job begin. The lowest offset comes first, so that the disks read in order and the position
+// pacer admits the comparisons of a job. The lowest offset goes first, so that the disks read in order and the position
 // follows closely.
 type pacer struct {
 	latencies func(context.Context) (Latencies, error)
@@ -53,7 +53,7 @@ func (p *pacer) takeRates(view *View) {
 	p.volumes = view.Volumes
 }
 
-// pace returns copies whose looks wait for the pacer. A look for holes reads nothing, and does not wait.
+// pace wraps copies, so that its comparisons wait for the pacer. A query for holes reads nothing, and does not wait.
 func (p *pacer) pace(volume uint32, copies mend.Volume) mend.Volume {
 	return func(ctx context.Context, r look.Request, data []byte) (look.Result, error) {
 		if r.Kind != look.Holes {
@@ -131,7 +131,8 @@ func (p *pacer) end() {
 	p.wakeFirst()
 }
 
-// sample shows courtesy the requests that were answered since the last sample. It lets go of p.mu while it asks the engine.
+// sample gives the throttle the requests that were answered since the last sample. It releases p.mu while it asks the
+// engine.
 func (p *pacer) sample(ctx context.Context) {
 	if p.isSampling || time.Since(p.sampledAt) < sampleEvery {
 		return

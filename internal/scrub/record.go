@@ -11,7 +11,7 @@ import (
 
 // This file merges records of scrubs. A *control.Scrub in a record is never changed, but replaced.
 
-// Note is what a keeper tells a peer. It has at most one scrub.
+// Note is the message that a manager sends to a peer. It has at most one scrub.
 type Note struct {
 	control.Scrubs
 	// These two name a volume in which a block of the receiver's disk was mended, because it was wrong or unreadable.
@@ -61,8 +61,8 @@ func isSameRun(a, b *control.Scrub) bool {
 // highestID is a date in the year 36812. A scrub gets a higher ID than the one before, so there has to be room above it.
 const highestID = 1 << 40
 
-// withoutAbsurd drops the scrubs that no daemon can have made. A file of 0.4 has no checksum, and its reader passes it on to
-// the peers. A scrub that is merely wrong is harmless once the next one has ended, because that gets a higher ID.
+// withoutInvalid drops the scrubs that no daemon can have made. A file of 0.4 has no checksum, and its reader passes it
+// on to the peers. A scrub that is merely wrong is harmless once the next one has ended, because that gets a higher ID.
 func withoutAbsurd(all control.Scrubs) control.Scrubs {
 	states := []control.ScrubState{control.ScrubRunning, control.ScrubWaiting, control.ScrubStopped, control.ScrubAsking, control.ScrubFinished}
 	for slot := range slots {
@@ -83,7 +83,7 @@ func isStray(complete, latest *control.Scrub) bool {
 	return complete != nil && (latest == nil || complete.ID > latest.ID)
 }
 
-// withoutStrayComplete mends a whole record. The latest scrub is the complete one if it has finished.
+// withoutStrayComplete drops a stray complete scrub from a record. The latest scrub replaces it, if that has finished.
 func withoutStrayComplete(all control.Scrubs) control.Scrubs {
 	if isStray(all.Complete, all.Latest) {
 		if all.Complete = nil; all.Latest != nil && all.Latest.State == control.ScrubFinished {
@@ -111,7 +111,7 @@ const (
 	longestScrub = 3800 // In bytes of JSON, so that a note has room for it.
 )
 
-// fitted returns a copy of a scrub that fits into a note, and has no characters that a terminal would obey.
+// truncated returns a copy of a scrub that fits into a note, and has no control characters.
 func fitted(s control.Scrub) *control.Scrub {
 	plain := func(text string, most int) string {
 		return strings.Map(func(r rune) rune { return max(r, ' ') }, strings.ToValidUTF8(text[:min(len(text), most)], "?"))

@@ -22,7 +22,7 @@ const extentsAhead = 2 * mostLooks
 // holeSizes are the sizes of the holes that are skipped as a whole. Each extent is asked about, too.
 var holeSizes = []uint64{1 << 30, 64 << 20}
 
-// stretch is a range of a volume that has been compared or skipped.
+// span is a range of a volume that has been compared or skipped.
 type stretch struct {
 	from, end uint64
 	mend.Report
@@ -34,7 +34,7 @@ func (j *job) scan(ctx context.Context, v Volume) error {
 	if j.s.Position.Volume != v.Number {
 		j.s.Position = control.ScrubPlace{Volume: v.Number}
 	}
-	// A volume with one disk learns too. There is no other copy that could know better.
+	// A volume with one disk is backfilled too, because no other copy could know better.
 	r := reader{volume: v, copies: ofAllDisks(j.copies(v.Number)), leastCopies: bits.OnesCount32(v.Disks)}
 	if j.s.IsRepairing {
 		r.nextSuspect = j.nextSuspect
@@ -53,8 +53,9 @@ func (j *job) copies(volume uint32) mend.Volume {
 	return repeatingDropped(j.pacer.pace(volume, j.k.res.Copies(volume)))
 }
 
-// repeatingDropped repeats a look that only reads if it was dropped, because the reason mostly passes soon, and all extents that
-// were compared ahead would be lost. A look that learns is not repeated, because it could then meet fewer disks than have agreed.
+// repeatingDropped retries a read-only comparison that was dropped, because the cause is usually brief, and all extents
+// that were compared ahead would be lost. A comparison that backfills is not retried, because it could then meet fewer
+// disks than have agreed.
 func repeatingDropped(copies mend.Volume) mend.Volume {
 	return func(ctx context.Context, r look.Request, data []byte) (look.Result, error) {
 		learns := r.Kind == look.Sums && r.Learners != 0
@@ -72,7 +73,7 @@ func repeatingDropped(copies mend.Volume) mend.Volume {
 	}
 }
 
-// ofAllDisks refuses a look in which a configured disk has not taken part (rule 3).
+// ofAllDisks wraps copies, so that a comparison fails unless every configured disk has taken part.
 func ofAllDisks(copies mend.Volume) mend.Volume {
 	return func(ctx context.Context, r look.Request, data []byte) (look.Result, error) {
 		seen, err := copies(ctx, r, data)
@@ -178,8 +179,8 @@ func (r *reader) compare(ctx context.Context, extent mend.Range) stretch {
 	return stretch{extent.Offset, extent.Offset + uint64(extent.Bytes), report, err}
 }
 
-// settle mends the blocks of a stretch as far as the pass may. What is left counts only when the whole stretch is settled,
-// because an interrupted stretch is compared again.
+// settle repairs the blocks of a span as far as the pass may. The remaining blocks are counted only when the whole span
+// is done, because an interrupted span is compared again.
 func (j *job) settle(ctx context.Context, volume uint32, s stretch) error {
 	var policy mend.Policy
 	if j.s.IsRepairing {

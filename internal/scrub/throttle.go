@@ -2,8 +2,9 @@ package scrub
 
 import "time"
 
-// This file decides how many looks may run beside the requests of applications. It follows syncrate.Courtesy, which sits in
-// the path of each request. A scrub goes by the histograms that the engine keeps anyway, so no request pays for it.
+// This file decides how many comparisons may run beside the requests of applications. It works like the throttle of a
+// resync in package syncrate, which sits in the path of each request. A scrub uses the histograms that the engine keeps
+// anyway, so it adds no cost to a request.
 
 // Latencies are the histograms of reads, writes and flushes.
 type Latencies [3]Histogram
@@ -32,11 +33,12 @@ const (
 	mostLooks = 6 // At a time, while applications are idle.
 	idleAfter = time.Second
 
-	// oneIn says how rarely a request may be late. One in 300 leaves the 99th percentile alone.
+	// At most one request in oneIn may be late. One in 300 leaves the 99th percentile alone.
 	oneIn = 300
-	// slowerBy says by which share requests may take longer on average.
+	// slowerBy is the fraction by which the mean latency may grow.
 	slowerBy = 0.5
-	// leastRequests is how many requests a second count as answered at least. So a scrub also ends beside a light load.
+	// leastRequests is the lowest rate of requests per second that is credited, so that a scrub also ends beside a
+	// light load.
 	leastRequests = 200
 	// longestYield ends a pause whatever the account says. The machine may be slow for other reasons than the scrub.
 	longestYield = 2 * time.Second
@@ -48,9 +50,10 @@ const (
 	measureAtMost   = 500 * time.Millisecond
 )
 
-// courtesy learns the usual latency from the requests that no look has disturbed. A disturbed request is late if it falls
-// into a higher bucket than the usual 99th percentile, which is at the latest when it takes twice as long. Each request pays
-// into an account. Late requests and lost time are charged to it, and the scrub pauses while it is overdrawn.
+// throttle measures the usual latency from the requests that no comparison has disturbed. A disturbed request is late
+// if it falls into a higher bucket than the usual 99th percentile, which happens at the latest when it takes twice as
+// long. Each request earns credit in an account. Late requests and lost time are charged to it, and the scrub pauses
+// while it is overdrawn.
 type courtesy struct {
 	usual     [len(Latencies{})]usual
 	requestAt time.Time // When a request was last seen.
@@ -142,7 +145,8 @@ func (u *usual) fade() {
 	u.all, u.sum = u.all/2, u.sum/2
 }
 
-// cost returns how many requests make up for some disturbed ones. It is 0 as long as nothing is known of their kind.
+// cost returns how many requests' credit the disturbed requests in h use up. It is 0 as long as their usual latency is
+// unknown.
 func (u *usual) cost(h *Histogram) float64 {
 	if u.sum == 0 {
 		return 0

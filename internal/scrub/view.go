@@ -24,11 +24,11 @@ type Resource interface {
 	BlockOnDisk(volume uint32, offset uint64) ([]byte, error)
 	// Latencies counts the requests that applications on this node have had answered.
 	Latencies(ctx context.Context) (Latencies, error)
-	// AskSums carries out a Survey of the region, or a Relearn of the page, at an offset of our disk.
+	// AskChecksums has our disk survey the region, or backfill the page, at an offset.
 	AskSums(ctx context.Context, volume uint32, kind checksum.Kind, offset uint64) (checksum.Result, error)
-	// NoteSumsFaults gives Keeper.CountFaults what the checksums of our disk have newly met.
+	// NoteChecksumsFaults passes the new faults of our disk's checksums to Manager.CountFaults.
 	NoteSumsFaults(ctx context.Context, volume uint32) error
-	// Mend compares a range, has the Primary mend what needs no administrator, and has a finding stored for the rest.
+	// Repair compares a range, has the Primary repair what needs no administrator, and stores a finding for the rest.
 	Mend(ctx context.Context, volume uint32, r mend.Range) error
 	Send(ctx context.Context, node uint8, n Note) error
 }
@@ -40,7 +40,7 @@ type View struct {
 	Names     map[uint8]string
 	Primaries uint32
 	Connected uint32   // The peers that are connected.
-	Able      uint32   // Those of them that know scrubs.
+	Able      uint32   // Those of them that support scrubs.
 	Volumes   []Volume // In the order of their numbers.
 }
 
@@ -124,7 +124,7 @@ func (v *View) volume(number uint32) (Volume, bool) {
 	return Volume{}, false
 }
 
-// volumeAt returns the first volume that has bytes at or behind a place.
+// volumeAt returns the first volume that has bytes at or after a position.
 func (v *View) volumeAt(p control.ScrubPlace) (Volume, bool) {
 	i := slices.IndexFunc(v.Volumes, func(vol Volume) bool { return vol.Number > p.Volume || vol.Number == p.Volume && p.Offset < vol.Bytes })
 	if i < 0 {
@@ -133,7 +133,7 @@ func (v *View) volumeAt(p control.ScrubPlace) (Volume, bool) {
 	return v.Volumes[i], true
 }
 
-// measure returns how many bytes come before a place, and how many there are in all.
+// measure returns how many bytes come before a position, and how many there are in all.
 func (v *View) measure(p control.ScrubPlace) (before, all uint64) {
 	for _, vol := range v.Volumes {
 		all += vol.Bytes

@@ -10,8 +10,8 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file holds what was read against the checksums of the instant. A block that fails is fetched through the daemon,
-// whose own read decides whether the disk has a bad sector. The view goes on.
+// This file verifies what was read against the checksums of the view's instant. A block that fails is fetched through
+// the daemon, whose own read decides whether the disk has a bad sector. The view stays usable.
 
 // These errors say that a block has failed its checksum, and that the view could not get the right content.
 var (
@@ -29,8 +29,8 @@ func blockEnd(offset int64) int64 { return (offset + blockSize - 1) &^ (blockSiz
 // mostKeptRot bounds the memory of a keptRot.
 const mostKeptRot = 1 << 16
 
-// keptRot has the right checksums of the blocks that were rotten when the daemon kept them, by their offsets. A mend is
-// such a case, because it is a write over a rotten block.
+// corruptBlocks has, by offset, the correct checksums of the old blocks that were corrupt when the daemon sent them.
+// That happens with each repair, which is a write over a corrupt block.
 type keptRot struct {
 	mu   sync.RWMutex
 	sums map[int64]checksum.Sum

@@ -29,9 +29,9 @@ const diskPatience = 30 * time.Second
 // slowRequest is the time from which a request may be one that the drive retries.
 const slowRequest = time.Second
 
-// ask runs a system call on the disk. No signal ends such a call while the disk hangs, so it is left behind if the view
-// fails or the patience ends. It may write to its buffer later, when no read of this view succeeds any more.
-// at returns the place that the call has come to.
+// ask runs a system call on the disk. No signal interrupts such a call while the disk hangs, so it is abandoned if the
+// view fails or diskTimeout expires. It may still write to its buffer later, but no read of this view succeeds by then.
+// at returns the range that the call is working on.
 func (v *volume) ask(at func() protocol.Place, call func(fd int) error) error {
 	if err := v.view.Err(); err != nil {
 		return err
@@ -54,7 +54,7 @@ func (v *volume) ask(at func() protocol.Place, call func(fd int) error) error {
 	case err := <-ended:
 		return err
 	case <-v.view.broken:
-		if time.Since(begun) >= slowRequest { // The drive may have been left behind over a bad sector, which is then to be mended.
+		if time.Since(begun) >= slowRequest { // The drive may be retrying a bad sector, which the daemon should then repair.
 			_ = tell(v.view.resource, at(), time.Second)
 		}
 		return v.view.err
@@ -82,7 +82,7 @@ func (v *volume) place(r Range) protocol.Place {
 	return protocol.Place{Volume: v.number, Offset: r.Offset, Length: r.Length}
 }
 
-// readRow reads one range after the other into p for as long as a turn lasts, and returns their number. All are aligned.
+// readRow reads one range after the other into p for one time slice, and returns how many it has read. All are aligned.
 func (v *volume) readRow(p []byte, ranges []Range) (count int, _ error) {
 	var present atomic.Int64
 	at := func() protocol.Place { return v.place(ranges[present.Load()]) }
@@ -128,8 +128,8 @@ func readAtLeast(fd int, p []byte, offset int64, needed int) error {
 	return nil
 }
 
-// haveMended returns the error of a read that the disk has failed. The mend is a write over a block whose old content cannot
-// be kept, so this view does not survive it.
+// requestRepair has the daemon repair a range that the disk has failed to read, and returns the error for that read.
+// The repair overwrites a block whose old content cannot be saved, so this view does not survive it.
 func (v *volume) haveMended(at protocol.Place) error {
 	what := fmt.Sprintf("read the %d bytes at offset %d of volume %d", at.Length, at.Offset, at.Volume)
 	if err := tell(v.view.resource, at, protocol.MendPatience+answerPatience); err != nil {

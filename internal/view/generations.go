@@ -6,7 +6,7 @@ import (
 	"github.com/urbd/urbd/internal/view/protocol"
 )
 
-// Lineage is what a disk knows of the generations of its data. The UUIDs lack DRBD's bit for the role.
+// Generations is a disk's history of data generations, as DRBD's UUIDs. They lack the bit for the role.
 type Lineage struct {
 	Current   uint64   `json:"current,string"`
 	Ancestors []uint64 `json:"ancestors"`   // Its bitmap UUIDs and its history.
@@ -19,7 +19,8 @@ func lineageOf(v protocol.Volume) Lineage {
 	return l
 }
 
-// LineageOf leaves out the values that name no generation: an unused entry, an unused slot, and new meta data.
+// GenerationsOf builds the history from UUIDs. It leaves out the values that name no generation: an unused entry, an
+// unused slot, and new meta data.
 func LineageOf(current uint64, ancestors []uint64) Lineage {
 	const roleBit, justCreated, noSlot = 1, 4, ^uint64(1)
 	l := Lineage{Current: current &^ roleBit}
@@ -31,7 +32,7 @@ func LineageOf(current uint64, ancestors []uint64) Lineage {
 	return l
 }
 
-// Kinship is how the data of one Lineage stand to those of another.
+// Relation is how one history of generations relates to another.
 type Kinship int
 
 const (
@@ -41,7 +42,7 @@ const (
 	Unrelated                // They are of another volume, or so many generations apart that neither remembers the other.
 )
 
-// To tells how the data of l stand to those of other.
+// To returns how the data of l relate to those of other.
 func (l Lineage) To(other Lineage) Kinship {
 	isShared := func(uuid uint64) bool { return slices.Contains(other.Ancestors, uuid) }
 	switch {

@@ -69,13 +69,13 @@ func dial() (*net.UnixConn, error) {
 	return conn, err
 }
 
-// tell tells the daemon of a place that its disk has not read, and waits until that is mended.
+// reportUnreadable tells the daemon of a range that its disk has failed to read, and waits until that is repaired.
 func tell(resource string, at protocol.Place, patience time.Duration) error {
 	_, err := ask(protocol.Request{Resource: resource, Unreadable: &at}, patience)
 	return err
 }
 
-// ask sends a request that is for no view. A refusal is an error.
+// ask sends a request that opens no view. It returns a refusal as an error.
 func ask(request protocol.Request, patience time.Duration) (answer protocol.Answer, _ error) {
 	conn, err := dial()
 	if err != nil {

@@ -119,7 +119,7 @@ func (s *scratch) close() (err error) {
 }
 
 // The file system of the scratch files may also have votes and logs, so a view leaves a twentieth of it free, up to
-// mostSpared. It looks again after each lookEvery bytes.
+// mostSpared. It checks the free space after each checkSpaceEvery bytes.
 const (
 	mostSpared = 1 << 30
 	lookEvery  = 1 << 20
@@ -129,7 +129,7 @@ const (
 type room struct {
 	folder  string
 	limit   int64
-	granted int64 // This many bytes may be written before the next look.
+	granted int64 // This many bytes may be written before the next check.
 
 	mu    sync.Mutex
 	files []*os.File

@@ -102,8 +102,8 @@ func scattered(ranges []Range, gap int64) int {
 	return len(ranges)
 }
 
-// gatherRow reads as many of some scattered ranges as fit into a turn, and returns their number. They share the second step of a
-// read, because a round trip to the daemon takes longer than a read of a fast disk.
+// gatherRow reads as many of some scattered ranges as fit into a time slice, and returns their number. They share the
+// second step of a read, because a round trip to the daemon takes longer than a read of a fast disk.
 func (v *volume) gatherRow(p []byte, ranges []Range) (count int, _ error) {
 	err := v.inItsTurn(ranges[0].Offset, func() (_ int, err error) {
 		count, err = v.readRow(p, ranges)

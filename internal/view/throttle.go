@@ -10,10 +10,10 @@ import (
 )
 
 const (
-	// A reader that gives way works for one turn, and then pauses.
+	// A throttled reader works for one timeSlice, and then pauses.
 	turn = 10 * time.Millisecond
-	// cpuPause is by how many times the pause exceeds the reader's time on a CPU at full load. That is reached when the
-	// resource keeps its disk busy for the share cpuLoad of the time, because a writer on a fast disk gets no further.
+	// At full load, the pause is cpuPause times the reader's CPU time. Full load means that the resource keeps its disk
+	// busy for the fraction cpuLoad of the time, because a writer on a fast disk reaches no more than that.
 	cpuPause, cpuLoad = 15, 0.25
 	// diskPause and diskLoad are the same for the time of the reads. A reader that has to keep up pauses for no longer than
 	// it has read, because each write adds to the work of the next such reader.
@@ -29,24 +29,24 @@ const (
 	bytesPerSecond = 100 << 20
 )
 
-// courtesy has a reader give way to the resource. While that uses its disks, there is one read at a time, so that an
-// application waits behind no more than one. The reader also pauses in proportion to how busy the disks are. Time in which
-// it waits for a slow link costs nobody anything.
+// throttle makes a reader yield to the resource. While the resource uses its disks, there is one read at a time, so
+// that an application waits behind no more than one. The reader also pauses in proportion to how busy the disks are.
+// Time that it spends waiting for a slow link is not charged.
 type courtesy struct {
 	keepsUp  bool
 	isUrgent bool
 	cpuTime  func() time.Duration // It returns what the process has used so far.
 
 	pausing chan struct{} // It has an element during a pause. All readers wait for that.
-	began   time.Time     // When the turn began, and what the two sums were then.
+	began   time.Time     // When the time slice began, and the two totals at that time.
 	cpu     time.Duration
 	wasBusy time.Duration
-	paused  time.Duration // The pause with which the turn began.
+	paused  time.Duration // The pause with which the time slice began.
 
 	mu        sync.Mutex
 	busy      time.Duration // The sum of the times that the resource's own operations have taken.
 	usedUntil time.Time
-	reading   time.Duration // The time of our reads in this turn.
+	reading   time.Duration // The time of our reads in this time slice.
 	usualRead time.Duration // The moving mean of the reads that had the disk to themselves.
 	isTaken   bool          // Such a read is under way.
 	waiting   []waitingRead // They are sorted by offset.
@@ -70,8 +70,8 @@ func (c *courtesy) noteBusy(sum time.Duration) {
 	}
 }
 
-// read calls do, which reads the disk from an offset on, when its turn has come. do makes one request at a time, and begins none
-// after a turn. read does not pause if stop is closed.
+// read calls do, which reads the disk from an offset on, when the throttle allows it. do makes one request at a time,
+// and starts none after a time slice. read does not pause if stop is closed.
 func (c *courtesy) read(offset int64, stop <-chan struct{}, do func() (requests int, _ error)) error {
 	isAlone := c.enter(offset)
 	c.giveWay(stop)
@@ -133,7 +133,7 @@ func (c *courtesy) giveWay(stop <-chan struct{}) {
 	}
 }
 
-// endTurn returns the pause that is due now.
+// endSlice ends the time slice if it is used up, and returns the pause that is due.
 func (c *courtesy) endTurn(now time.Time) (pause time.Duration) {
 	worked := now.Sub(c.began) - c.paused
 	if worked < turn {

@@ -16,16 +16,16 @@ type Options struct {
 	Scratch      string
 	ScratchLimit int64
 
-	// Follower names somebody who opens views again and again, such as a backup's folder. The daemon then notes which blocks
-	// change from this view on. Since is the Info.Mark of the view that the follower has stored last, or empty.
+	// Follower names a consumer that opens views repeatedly, such as a backup destination. The daemon then tracks which
+	// blocks change from this view on. Since is the Info.Mark of the view that the follower has stored last, or empty.
 	Follower, Since string
 
-	// Once promises that the caller reads only what Volume.Changes lists, and calls Volume.Release as it goes on. Less has
-	// to be kept then. Such a reader also gives way to applications.
+	// Once declares that the caller reads only what Volume.Changes lists, and calls Volume.Release as it advances.
+	// Fewer old blocks have to be kept then. Such a reader is also throttled in favour of applications.
 	Once bool
-	// GivesWay has a reader give way that cannot promise Once.
+	// GivesWay throttles a reader that cannot set Once.
 	GivesWay bool
-	// KeepsUp gives a reader that gives way half of the disk's time, however busy that is, unless the view is thawed.
+	// KeepsUp guarantees a throttled reader half of the disk's time, however busy that is, unless the view is thawed.
 	KeepsUp bool
 	// IsUrgent lets a reader that keeps up also have half of the time on a CPU, because somebody waits for it.
 	IsUrgent bool

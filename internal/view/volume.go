@@ -93,7 +93,7 @@ func (v *volume) check(p []byte, offset int64, sums protocol.Sums, r Range) erro
 	return v.checkKept(r.Offset, r.End())
 }
 
-// inItsTurn is courtesy.read, if the view gives way.
+// throttled calls read under the throttle, if the view has one.
 func (v *volume) inItsTurn(offset int64, read func() (requests int, _ error)) error {
 	if v.view.givesWay {
 		return v.view.courtesy.read(offset, v.view.broken, read)
@@ -117,8 +117,8 @@ func (v *volume) readUnchecked(p []byte, offset int64) (sums protocol.Sums, err 
 	return sums, nil
 }
 
-// checkKept refuses a range whose old blocks the caller has done without. It comes after the read, because another
-// goroutine may release the range meanwhile.
+// checkKept returns an error for a range whose old blocks the caller has declared unneeded. It runs after the read,
+// because another goroutine may release the range meanwhile.
 func (v *volume) checkKept(offset, end int64) error {
 	isKept := offset >= v.released.Load()
 	if v.view.readsOnce && v.changes != nil {

@@ -28,7 +28,7 @@ const (
 // Count returns how many blocks a number of bytes takes.
 func Count(bytes int64) int64 { return (bytes + Size - 1) / Size }
 
-// A Hash stands for the data of a block and for its place. A block of zeroes has the zero Hash, wherever it is.
+// A Hash covers the data of a block and its block number. A block of zeroes has the zero Hash at any position.
 type Hash [HashSize]byte
 
 var zeroes [Size]byte
@@ -51,7 +51,7 @@ func HashAll(hashes []Hash, first int64, data []byte) {
 	}
 }
 
-// Digest stands for a list of hashes.
+// Digest returns one hash over a list of hashes.
 func Digest(hashes []Hash) Hash { return sha256.Sum256(AppendHashes(nil, hashes)) }
 
 // AppendHashes appends hashes to b, one behind the other.
@@ -71,7 +71,8 @@ func CopyHashes(hashes []Hash, b []byte) {
 	}
 }
 
-// Toggle adds hashes to a sum, or takes them out again. So the sum of a volume follows its changes without a look at the rest.
+// Toggle XORs hashes into h, which adds them to a volume's checksum or removes them again. The checksum can therefore
+// be updated from the changed blocks alone.
 func (h *Hash) Toggle(hashes ...Hash) {
 	for i := range hashes {
 		subtle.XORBytes(h[:], h[:], hashes[i][:])
@@ -90,14 +91,14 @@ func (h *Hash) UnmarshalText(text []byte) error {
 	return err
 }
 
-// A Run is a number of blocks that follow each other.
+// A Run is a range of consecutive blocks.
 type Run struct {
 	First  int64 `json:"First"`
 	Count  int64 `json:"Count"`
 	IsZero bool  `json:"IsZero"` // The blocks hold only zeroes, and a Batch has neither data nor hashes for them.
 }
 
-// End is the block behind the run.
+// End returns the number of the first block after the run.
 func (r Run) End() int64 { return r.First + r.Count }
 
 // Append adds r to runs, as a part of the last one if it can.
@@ -143,7 +144,7 @@ type Batch struct {
 	Hashes []Hash // There is one for each block in Data. It may be nil in a batch for a restore, which needs none.
 }
 
-// End is the block behind the batch, which must not be empty.
+// End returns the number of the first block after the batch, which must not be empty.
 func (b *Batch) End() int64 { return b.Runs[len(b.Runs)-1].End() }
 
 // Each calls do for each run with its part of the data and of the hashes, until do fails.

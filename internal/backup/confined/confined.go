@@ -1,6 +1,5 @@
-// Package confined reads and changes files only inside one folder, whatever their names and links say.
-//
-// Every change goes through this package, so that a test can note them all and cut the power between any two.
+// Every change goes through this package, so that a test can record all changes and simulate a power cut between any
+// two.
 package confined
 
 import (
@@ -37,7 +36,7 @@ type Change struct {
 	Data     []byte
 }
 
-// Dir is a folder that nothing leads out of.
+// Dir is a folder that no path or symbolic link can escape from.
 type Dir struct {
 	root    *os.Root
 	Observe func(Change) // If it is not nil, it is told of each change. It must not keep Data.
@@ -47,7 +46,7 @@ type Dir struct {
 // New returns the Dir of root, and takes root over.
 func New(root *os.Root) *Dir { return &Dir{root: root} }
 
-// Close lets the folder go. Its open files stay open.
+// Close closes the folder. Its open files stay open.
 func (d *Dir) Close() error { return d.root.Close() }
 
 // change makes a change by calling do, if the guard allows it.
@@ -89,7 +88,7 @@ func (d *Dir) Create(name string) (f *File, err error) {
 	return f, err
 }
 
-// ErrIrregular says that something else is in the place of a file.
+// ErrIrregular means that a name is not a regular file.
 var ErrIrregular = errors.New("no plain file")
 
 func (d *Dir) open(name string, flags int) (*File, error) {
@@ -97,7 +96,8 @@ func (d *Dir) open(name string, flags int) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The client of a share may still know the size of a file that another client has replaced. Without statx it keeps that.
+	// The client of a network share may have cached the size of a file that another client has replaced. The statx
+	// refreshes it.
 	_ = unix.Statx(int(file.Fd()), "", unix.AT_EMPTY_PATH|unix.AT_STATX_FORCE_SYNC, unix.STATX_BASIC_STATS, new(unix.Statx_t))
 	info, err := file.Stat()
 	if err == nil && !info.Mode().IsRegular() {
@@ -190,13 +190,14 @@ func (f *File) Truncate(length int64) error {
 // Sync makes the file's content durable.
 func (f *File) Sync() error { return f.dir.note(Change{Op: Sync, Name: f.name}, f.file.Sync()) }
 
-// Backdate sets the time of the last change a little into the past. A file system's clock is coarse, and only so is a write
-// that follows at once sure to change that time. A user who does not own the file cannot, and loses only this certainty.
+// Backdate moves the file's mtime slightly into the past. A file system's clock is coarse, so otherwise a write that
+// follows at once might leave the mtime unchanged. Backdate does nothing for a user who does not own the file.
 func (f *File) Backdate() {
 	_ = f.dir.root.Chtimes(f.name, time.Time{}, time.Now().Add(-2*time.Second))
 }
 
-// Free gives the room of a range back to the file system, if that can take it. The range has no certain content afterwards.
+// Free punches a hole into the file, if the file system supports that. The content of the range is undefined
+// afterwards.
 func (f *File) Free(offset, length int64) {
 	if f.dir.Guard != nil && f.dir.Guard() != nil {
 		return
@@ -228,7 +229,7 @@ func (f *File) TryLock(isExclusive bool) (bool, error) {
 		lock = unix.Flock_t{Type: unix.F_WRLCK}
 	}
 	switch err := unix.FcntlFlock(f.file.Fd(), unix.F_OFD_SETLK, &lock); err {
-	case nil, unix.ENOLCK, unix.EOPNOTSUPP, unix.ENOSYS: // Where nobody can lock, nobody else has.
+	case nil, unix.ENOLCK, unix.EOPNOTSUPP, unix.ENOSYS: // If the file system has no locks, nobody else can have one.
 		return true, nil
 	case unix.EAGAIN, unix.EACCES:
 		return false, nil

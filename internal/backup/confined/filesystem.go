@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// This file asks the file system that a Dir is on.
+// This file has queries about the file system that a Dir is on.
 
 func (d *Dir) withDescriptor(do func(fd int) error) error {
 	f, err := d.root.OpenFile(".", os.O_RDONLY|unix.O_DIRECTORY, 0)
@@ -26,7 +26,7 @@ func (d *Dir) withDescriptor(do func(fd int) error) error {
 // IsFull reports whether an error comes from a full file system or a quota.
 func IsFull(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }
 
-// Room returns how many bytes this process may still write. It is endless if the file system does not say.
+// Room returns how many bytes this process may still write, or math.MaxInt64 if the file system does not say.
 func (d *Dir) Room() int64 {
 	var s unix.Statfs_t
 	if err := d.withDescriptor(func(fd int) error { return unix.Fstatfs(fd, &s) }); err != nil || s.Blocks == 0 {
@@ -52,7 +52,8 @@ func (d *Dir) Touch(name string) error {
 var shares = []uint32{unix.NFS_SUPER_MAGIC, unix.FUSE_SUPER_MAGIC, unix.CIFS_SUPER_MAGIC, unix.SMB2_SUPER_MAGIC, unix.V9FS_MAGIC,
 	unix.CEPH_SUPER_MAGIC, unix.AFS_FS_MAGIC, unix.OCFS2_SUPER_MAGIC, 0x0bd00bd0, 0x786f4256}
 
-// LockScope returns a word that is the same for two processes only if each is sure to see the other's locks in the Dir.
+// LockScope returns a string that is equal for two processes only if each is certain to see the other's locks in the
+// Dir.
 func (d *Dir) LockScope() (scope string, err error) {
 	err = d.withDescriptor(func(fd int) error {
 		var system unix.Statfs_t

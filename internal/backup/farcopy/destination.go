@@ -14,26 +14,26 @@ import (
 	"github.com/urbd/urbd/internal/stored"
 )
 
-// HomeDir has the homes.
+// DestinationDir is the folder of the saved destinations.
 var HomeDir = kept.Place.Folder(folders.VarLib)
 
 var homeFile = stored.Kind{IsIndented: true, IsPrivate: true, Next: "Remove it, and name the destination again with 'urbdadm snapshot --to' or 'urbdadm backup --every'"}
 
-// A Home is the place for which the name of a resource stands.
+// A SavedDestination is the destination that the name of a resource stands for in commands.
 type Home struct {
 	Place string `json:"place"`        // As on the command line. A folder has its host, so that every node finds it.
-	ID    string `json:"id,omitempty"` // That of the folder, so that every node misses one that has vanished.
+	ID    string `json:"id,omitempty"` // The destination's ID, by which every node detects that it has vanished.
 	Keys  *Keys  `json:"keys,omitempty"`
-	Turn  int64  `json:"turn,omitzero"` // It grows with each change of the place, so that a node which has missed one does not undo it.
+	Turn  int64  `json:"turn,omitzero"` // It grows with each change of Location, so that a node which has missed a change does not undo it.
 
-	Earlier map[string]*Keys `json:"earlier,omitempty"` // The keys of the repositories that were the home before, by their places.
-	Damaged []string         `json:"damaged,omitempty"` // These snapshots were damaged when this node last listed the place.
+	Earlier map[string]*Keys `json:"earlier,omitempty"` // The keys of the repositories that were used before, by their locations.
+	Damaged []string         `json:"damaged,omitempty"` // These snapshots were corrupt when this node last listed the destination.
 }
 
-// ResticPrefix begins a place that is a repository of restic.
+// ResticPrefix begins a destination that is a restic repository.
 const ResticPrefix = "restic:"
 
-// Keys open a repository of restic. They are stored only in a home.
+// Keys are the credentials of a restic repository. They are stored only in a SavedDestination.
 type Keys struct {
 	Password string   `json:"password"`
 	Env      []string `json:"env,omitempty"` // The keys of the store, as NAME=VALUE.
@@ -41,10 +41,10 @@ type Keys struct {
 	Host string `json:"host,omitempty"`
 }
 
-// homes returns those of this node that can be read, by the paths of their files.
+// savedDestinations returns the readable ones of this node, by the paths of their files.
 func homes() map[string]*Home {
 	all := map[string]*Home{}
-	files, _ := os.ReadDir(HomeDir) // Only root can, and a node without homes has no such folder.
+	files, _ := os.ReadDir(HomeDir) // Only root can read it, and it may not exist.
 	for _, f := range files {
 		path, h := filepath.Join(HomeDir, f.Name()), &Home{}
 		if _, fits := kept.Place.Parse(f.Name()); fits && homeFile.Read(path, h) == nil {
@@ -54,7 +54,7 @@ func homes() map[string]*Home {
 	return all
 }
 
-// KeysOf returns the keys with which a resource of this node uses a place or has used it, or nil.
+// KeysOf returns the keys with which a resource of this node uses or has used a destination, or nil.
 func KeysOf(place string) (earlier *Keys) {
 	for _, h := range homes() {
 		if h.Place == place {
@@ -65,7 +65,7 @@ func KeysOf(place string) (earlier *Keys) {
 	return earlier
 }
 
-// ResourceAt returns a resource of this node whose home is a place, or "".
+// ResourceAt returns a resource of this node that has the given saved destination, or "".
 func ResourceAt(place string) string {
 	all := homes()
 	for _, path := range slices.Sorted(maps.Keys(all)) {
@@ -76,7 +76,7 @@ func ResourceAt(place string) string {
 	return ""
 }
 
-// NoteDamage has this node remember which snapshots are damaged in the place with an ID, if that is a home.
+// NoteDamage records which snapshots are corrupt, in each saved destination that has the given ID.
 func NoteDamage(id string, snapshots []string) (err error) {
 	for path, h := range homes() {
 		if h.ID == id && !slices.Equal(h.Damaged, snapshots) {
@@ -87,7 +87,7 @@ func NoteDamage(id string, snapshots []string) (err error) {
 	return err
 }
 
-// HomeOf returns the place of a resource's repeated backup, or else the one that was named for its snapshots, or nil.
+// DestinationOf returns the destination of a resource's schedule, or else the one saved for its snapshots, or nil.
 func HomeOf(resource string) (h *Home, isRepeated bool, _ error) {
 	h, err := ReadHome(resource)
 	b := Look(resource)
@@ -101,7 +101,7 @@ func HomeOf(resource string) (h *Home, isRepeated bool, _ error) {
 	return scheduled, true, b.Unreadable
 }
 
-// ReadHome returns what WriteHome has stored, or nil.
+// ReadDestination returns what WriteDestination has stored, or nil.
 func ReadHome(resource string) (*Home, error) {
 	h := &Home{}
 	if err := homeFile.Read(kept.Place.In(HomeDir, resource), h); errors.Is(err, fs.ErrNotExist) {
@@ -112,7 +112,8 @@ func ReadHome(resource string) (*Home, error) {
 	return h, nil
 }
 
-// WriteHome has this node remember a place for a resource. The node forgets no keys, because they may be the last copy.
+// WriteDestination saves the destination of a resource on this node. It keeps the keys of earlier destinations, because
+// they may be the last copy.
 func WriteHome(resource string, h *Home) error {
 	next := &Home{Place: h.Place, ID: h.ID, Keys: h.Keys, Turn: h.Turn, Earlier: map[string]*Keys{}}
 	maps.Copy(next.Earlier, h.Earlier)

@@ -1,8 +1,10 @@
-// Package farcopy has the files of a backup that is repeated, which "urbdadm backup --every" sets up.
+// Package farcopy reads and writes a node's files about a scheduled backup, which "urbdadm backup --every" sets up. The
+// manual calls such a backup a far copy.
 //
-//	/etc/urbd.d/NAME.backup.json   Schedule: where the backup goes, and how often. All nodes have it.
-//	/run/urbd/backup/NAME.json     Status: what this node knows of the folder, for health and the metrics.
-//	/var/lib/urbd/places/NAME.json Home: where the snapshots go if no backup is repeated, and the keys of a repository.
+//	/etc/urbd.d/NAME.backup.json    Schedule: the destination and the period. All nodes have it. (farcopy.go)
+//	/run/urbd/backup/NAME.json      Status: what this node knows of the backups, for health and the metrics. (farcopy.go)
+//	/var/lib/urbd/places/NAME.json  SavedDestination: where snapshots go without a schedule, and restic's keys. (destination.go)
+//	/var/lib/urbd/backup-inventory  Findings: what the last listing of a repository has found. (inventory.go)
 package farcopy
 
 import (
@@ -42,21 +44,22 @@ var (
 // Unit returns the name of the unit that repeats the backup of a resource.
 func Unit(resource string) string { return "urbd-backup@" + resource + ".service" }
 
-// A Schedule says which backup is repeated.
+// A Schedule describes a repeated backup.
 type Schedule struct {
-	Folder  string            `json:"folder"` // It is the place, as on the command line.
+	Folder  string            `json:"folder"` // The destination, as on the command line.
 	Seconds int64             `json:"every-seconds"`
 	Options map[string]string `json:"options,omitempty"` // The other options of the command, by their names.
 
-	// FolderID is that of the folder which this node has found there at first. Nodes that do not share a folder have
-	// different ones. It is empty in a schedule of 0.4, until the unit has seen a state.
+	// FolderID is the ID of the folder that this node has first found at the destination. Nodes that do not share a
+	// folder have different IDs. It is empty in a schedule of 0.4, until the unit has seen a backup.
 	FolderID string `json:"folder-id,omitempty"`
 
 	// IsRestic is true for a repository of restic. 0.5 would take that for a folder on a host called restic, and refuses this key.
 	IsRestic bool `json:"restic,omitempty"`
 }
 
-// optionNames are the keys of Schedule.Options. To pass over another one would be to act on a part of a rule.
+// optionNames are the valid keys of Schedule.Options. Ignoring an unknown key could apply only part of a retention
+// policy.
 var optionNames = []string{"keep-last", "keep-minutely", "keep-hourly", "keep-daily", "keep-weekly", "keep-monthly", "scratch", "scratch-limit"}
 
 const longestPeriod = 366 * 86400 // It is in seconds.
@@ -89,8 +92,8 @@ func (s *Schedule) PeriodText() string {
 // Period is the time from the beginning of one backup to that of the next.
 func (s *Schedule) Period() time.Duration { return time.Duration(s.Seconds) * time.Second }
 
-// Patience is the age from which the newest state is too old. A state has the time at which its backup began, so the
-// next one is complete only some time after the period.
+// MaxAge is the age at which the newest backup is overdue. It exceeds the period, because a backup is dated when it
+// begins and completes some time later.
 func (s *Schedule) Patience() time.Duration { return s.Period() + max(s.Period()/2, 5*time.Minute) }
 
 // Command returns the command that sets the schedule up, for a shell.
@@ -107,7 +110,7 @@ func (s *Schedule) Equal(other *Schedule) bool {
 	return s.Folder == other.Folder && s.Seconds == other.Seconds && maps.Equal(s.Options, other.Options)
 }
 
-// Check refuses a schedule that cannot be kept.
+// Check returns an error if the schedule is invalid.
 func (s *Schedule) Check() error {
 	if s.Folder == "" || s.Seconds < 1 || s.Seconds > longestPeriod {
 		return errors.New("the folder is missing, or the period is out of range: give one from a second to 366 days")
@@ -120,31 +123,31 @@ func (s *Schedule) Check() error {
 	return nil
 }
 
-// Status is what the unit of a node says. Its dates are by this node's clock.
+// Status is what the backup unit of a node reports. Its dates are by this node's clock.
 type Status struct {
 	At      time.Duration `json:"at"`               // When it was written, by servicefile.Now.
 	Written time.Time     `json:"written,omitzero"` // The date of that instant. 0.4 does not write it.
 	Folder  string        `json:"folder"`           // That of the schedule.
-	Since   time.Time     `json:"since"`            // When this node has begun to keep the schedule, in this boot.
-	Looked  time.Time     `json:"looked,omitzero"`  // When the look at the folder began from which the rest is known.
+	Since   time.Time     `json:"since"`            // When this node began to follow the schedule, in this boot.
+	Looked  time.Time     `json:"looked,omitzero"`  // When the poll began that the remaining fields come from.
 
-	// State is the number of the newest state that is of this resource's data and was seen whole. It has all that was written
-	// until Newest. Both are zero if no such state is known.
+	// Number is that of the newest backup which is of this resource's data and has been verified. It has all writes up
+	// to Newest. Both are zero if no such backup is known.
 	State  int64     `json:"state,omitempty"`
 	Newest time.Time `json:"newest,omitzero"`
 	Sender string    `json:"sender,omitempty"` // The node that has sent last.
 
-	// Ahead names the newest state if that has writes which this node lacks, and has not been given up.
+	// Ahead names the newest backup if that has writes which this node lacks, and has not been given up.
 	Ahead string `json:"ahead,omitempty"`
 
-	Owed    int64 `json:"owed,omitempty"`    // The number of the first state by a new schedule, until that is stored.
-	Damaged int   `json:"damaged,omitempty"` // So many states of the folder cannot be restored.
-	IsBusy  bool  `json:"busy,omitempty"`    // Some node has the folder.
+	Owed    int64 `json:"owed,omitempty"`    // The number of the first backup under a new schedule, until that is stored.
+	Damaged int   `json:"damaged,omitempty"` // The number of backups that cannot be restored.
+	IsBusy  bool  `json:"busy,omitempty"`    // Some node is using the destination.
 
 	IsUnfit   bool   `json:"unfit,omitempty"`   // This node lacks good disks or quorum.
 	IsSending bool   `json:"sending,omitempty"` // This node is making a backup.
 	IsCopying bool   `json:"copying,omitempty"` // The folder has accepted that backup.
-	Error     string `json:"error,omitempty"`   // Why this node's last backup or look has failed, or what is wrong with the folder.
+	Error     string `json:"error,omitempty"`   // Why this node's last backup or poll has failed, or what is wrong with the destination.
 }
 
 // Shifted returns the status for a clock that has been set forward by some time.
@@ -163,7 +166,7 @@ const (
 	statusLifetime = 30 * time.Second
 )
 
-// A Backup is what a node has of the repeated backup of a resource.
+// A Backup is a node's schedule and status for the repeated backup of a resource.
 type Backup struct {
 	Schedule
 	Unreadable error // Why the schedule cannot be used, or nil.
@@ -171,7 +174,7 @@ type Backup struct {
 	IsAtWork   bool // The unit runs. Otherwise Status is the last one that it has written, or empty.
 }
 
-// Look returns nil if the resource has no schedule on this node.
+// Read returns the schedule and the status of a resource, or nil if it has no schedule on this node.
 func Look(resource string) *Backup {
 	b := &Backup{}
 	if b.Unreadable = scheduleFile.Read(Path(resource), &b.Schedule); errors.Is(b.Unreadable, fs.ErrNotExist) {

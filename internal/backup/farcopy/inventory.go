@@ -9,21 +9,22 @@ import (
 	"github.com/urbd/urbd/internal/stored"
 )
 
-// This file has health's side of the inventory, in which package restic remembers the states of a resource's repositories.
+// This file has the part of the inventory that health reads. The inventory is where package restic records which
+// backups a resource's repositories should have.
 
 // InventoryKind is that of an InventoryFile.
 var InventoryKind = stored.Kind{Next: "Remove it. The next listing of the repository writes it again"}
 
-// An InventoryFile has an inventory for each place. The type of that has Findings.
+// An InventoryFile has an inventory for each destination. The type Inventory includes Findings.
 type InventoryFile[Inventory any] struct {
 	Places map[string]Inventory `json:"places"`
 }
 
-// Findings say what was wrong with a repository when this node last looked.
+// Findings say what was wrong with a repository when this node last listed it.
 type Findings struct {
 	Vanished   []string `json:"vanished,omitempty"`   // These states are gone, and urbd has not removed them.
 	Unreadable string   `json:"unreadable,omitempty"` // It names the snapshot files that restic cannot load.
-	Doubt      string   `json:"doubt,omitempty"`      // The damage for which the repository takes no state.
+	Doubt      string   `json:"doubt,omitempty"`      // The corruption for which the repository refuses new backups.
 	OpenError  string   `json:"open-error,omitempty"` // Why the keys of this node do not open the repository, although the store answers.
 }
 
@@ -36,7 +37,7 @@ func ReadFindings(resource string) (map[string]Findings, error) {
 	return file.Places, nil
 }
 
-// LastInventory returns when this node has last looked at a repository of a resource, or the zero time.
+// LastInventory returns when this node last listed a repository of a resource, or the zero time.
 func LastInventory(resource string) time.Time {
 	info, err := os.Stat(kept.Inventory.Path(folders.VarLib, resource))
 	if err != nil {

@@ -20,15 +20,16 @@ import (
 )
 
 const (
-	// A program refuses a folder of a later format than it knows. The two formats differ only in that. Every catalog is
-	// written in the second, so that no release which knows only the first removes states that are needed.
+	// A program refuses a folder whose format is later than it knows, and that is the only difference between these
+	// two. Every catalog is written as guardedFormat, so that a release which knows only plainFormat cannot remove
+	// pinned backups.
 	plainFormat   = 1
 	guardedFormat = 2
 
 	catalogFile = "catalog.json"
 	lockFile    = "lock" // Earlier releases have left it. It means nothing.
 	layersDir   = "layers"
-	// reserveFile takes room that is given up when a full folder needs its next catalog.
+	// reserveFile occupies space that is freed when a full folder has to write its next catalog.
 	reserveFile = "reserve"
 	// nextCatalog begins the name under which a catalog is written.
 	nextCatalog = "catalog.new"
@@ -44,8 +45,9 @@ var (
 
 var catalogKind = stored.Kind{Limit: MaxCatalog, Next: "Nothing was removed. 'urbdadm backup --repair RESOURCE FOLDER' makes that file again from the backups"}
 
-// spareName returns a name for something that is written first and then renamed, or renamed first and then removed. No name is
-// used twice, because NFS may keep an earlier one, and because a sender that has lost the folder may still know it.
+// spareName returns a temporary name, for something that is written and then renamed, or renamed and then removed. No
+// name is used twice, because NFS may keep an earlier one, and because a sender that has lost its lease may still use
+// it.
 func spareName() string { return layersDir + "/spare." + rand.Text() }
 
 func imagePath(name string) string  { return layersDir + "/" + name + ".qcow2" }
@@ -64,10 +66,10 @@ type catalog struct {
 	Merging    string        `json:"merging,omitempty"` // The layer that may have got a part of its child's blocks.
 	LastLayer  int64         `json:"lastLayer"`         // The highest number in the name of a layer so far.
 
-	IsTrusted bool     `json:"trusted,omitempty"` // It has been held against the files, and has had a checksum ever since.
+	IsTrusted bool     `json:"trusted,omitempty"` // The catalog has been checked against the files, and has had a checksum ever since.
 	ReadBack  readBack `json:"readBack,omitzero"` // It is zero in a catalog of 0.4.
 
-	suspects []string // The files that say that a check has failed.
+	suspects []string // The marker files of failed checks.
 }
 
 // A layer is an image with the blocks in which a volume differs from the layer's parent, and a file with their hashes.
@@ -75,14 +77,14 @@ type layer struct {
 	Name   string `json:"name"`
 	Parent string `json:"parent,omitempty"`
 	Hashes string `json:"hashes"` // It is the name with which the layer began, because a merge renames only the image.
-	Length int64  `json:"length"` // It is that of the image, in bytes.
-	Stamp  string `json:"stamp"`  // It is what stampOf returned when the files were last known to be right.
+	Length int64  `json:"length"` // The length of the image file, in bytes.
+	Stamp  string `json:"stamp"`  // What stampOf returned when the files were last known to be intact.
 
 	IsBroken  bool      `json:"broken,omitempty"`   // Its tables or hashes are damaged, so nothing is merged with it.
 	Postponed time.Time `json:"postponed,omitzero"` // When its merge was last put off.
 }
 
-// unfinished is how far the first copy of a volume has come.
+// unfinished is the checkpoint of an interrupted first backup of a volume.
 type unfinished struct {
 	Volume int        `json:"volume"`
 	Layer  string     `json:"layer"`
@@ -137,7 +139,7 @@ func writeNew(dir *confined.Dir, name string, content []byte) error {
 	return err
 }
 
-// withReserve repeats do with the room of the reserve if the file system is full.
+// withReserve calls do. If the file system is full, it removes the reserve file and calls do again.
 func withReserve(dir *confined.Dir, do func() error) error {
 	err := do()
 	if confined.IsFull(err) && !dir.Lacks(reserveFile) && dir.Remove(reserveFile) == nil && dir.Sync(".") == nil {
@@ -146,7 +148,7 @@ func withReserve(dir *confined.Dir, do func() error) error {
 	return err
 }
 
-// fillReserve sees to it that the reserve has room for two catalogs and the tables of a merge.
+// fillReserve makes the reserve file large enough for two catalogs and the tables of a merge.
 func fillReserve(dir *confined.Dir) error {
 	catalog, err := dir.Stat(catalogFile)
 	if err != nil {
@@ -167,8 +169,9 @@ func refuseCatalog(why error) error {
 	return fmt.Errorf("%w: %w", model.ErrDamaged, catalogKind.Refuse(catalogFile, why))
 }
 
-// whileReplaced repeats the read of a file that a sender on another client of a share may be replacing. NFS then takes the open
-// file away. FUSE may give it the size and the cached pages of its successor, so that it looks damaged, or may miss it.
+// retryWhileReplaced retries the read of a file that a sender on another client of a network share may be replacing.
+// NFS then invalidates the open file. FUSE may give it the size and the cached pages of the new file, so that it looks
+// corrupt, or may not find it.
 func whileReplaced(read func() error) error {
 	const tries = 6
 	err := read()
@@ -178,7 +181,7 @@ func whileReplaced(read func() error) error {
 	return err
 }
 
-// readCatalog reads the catalog, and the notes beside it.
+// readCatalog reads the catalog and the marker files.
 func readCatalog(dir *confined.Dir) (*catalog, error) {
 	var c *catalog
 	err := whileReplaced(func() error {
@@ -199,7 +202,7 @@ func readCatalog(dir *confined.Dir) (*catalog, error) {
 	return c, c.readNotes(dir)
 }
 
-// check makes sure that the layers form chains, and that all names lead somewhere.
+// check verifies that the layers form chains, and that every layer which is referred to is listed.
 func (c *catalog) check() error {
 	if c.Format < plainFormat || c.ID == "" || len(c.ID) > 64 {
 		return errors.New("it is no catalog of a backup")

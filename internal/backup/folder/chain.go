@@ -11,7 +11,7 @@ import (
 	"github.com/urbd/urbd/internal/backup/qcow2"
 )
 
-// longestChain stops a reader of images that name each other in a circle.
+// longestChain limits a chain, so that images whose backing files form a cycle cannot make a reader loop.
 const longestChain = 2 * model.MaxStates
 
 // A chain is the layers of one volume of a state, from the top to the base.
@@ -34,7 +34,8 @@ func openChain(dir *confined.Dir, top string) (c chain, _ error) {
 	return c, nil
 }
 
-// fits reports whether no layer is smaller than its parent. That would hide blocks from QEMU that we see.
+// fits reports whether no layer is smaller than its parent. QEMU would not see the parent's blocks beyond the end of
+// such a layer.
 func (c chain) fits() bool {
 	return slices.IsSortedFunc(c, func(a, b *layerFiles) int { return cmp.Compare(b.image.Size, a.image.Size) })
 }
@@ -104,7 +105,7 @@ func (c chain) walk(from, to int64, do func(piece) error) error {
 	return do(pending)
 }
 
-// skip returns a cluster from the given one on, before which no layer has anything.
+// skip returns the first cluster, from the given one on, that some layer may have.
 func (c chain) skip(cluster int64) (int64, error) {
 	first := int64(block.MaxVolume / qcow2.ClusterSize)
 	for _, l := range c {
@@ -150,7 +151,7 @@ func (p *piece) read(data []byte, hashes []block.Hash) error {
 	return p.layer.readHashes(hashes, p.at)
 }
 
-// misfit is the error for a block of the piece that has rotted.
+// mismatch returns the error for a block of the piece that does not match its hash.
 func (p *piece) misfit(number int64) error {
 	return damaged("the block at byte %d, which is in %s, does not match its hash", number*block.Size, imagePath(p.layer.Name))
 }

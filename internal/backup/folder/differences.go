@@ -10,7 +10,7 @@ import (
 	"github.com/urbd/urbd/internal/backup/block"
 )
 
-// This file finds the blocks in which a state differs from other data, and reads no block for that.
+// This file finds the blocks in which a backup differs from other data. It reads only hashes for that.
 
 // HashesOf returns the hashes that a volume has for the blocks of runs, or nil if digest is their block.Digest. It may be called
 // from several goroutines, and beside Extent.
@@ -39,8 +39,8 @@ func (r *Reader) HashesOf(ctx context.Context, volume int, runs []block.Run, dig
 	return all, nil
 }
 
-// A proof lists blocks for which the tables and hashes of some layers are known to be right, because they make up the difference
-// between the sums of two states.
+// verifiedRuns lists blocks whose tables and hashes are known to be intact, because those hashes add up to the
+// difference between the checksums of two backups.
 type proof struct {
 	layers chain
 	runs   []block.Run // They ascend, and do not touch.
@@ -51,7 +51,7 @@ func (p proof) covers(run block.Run) bool {
 	return i < len(p.runs) && p.runs[i].First <= run.First
 }
 
-// withProof calls do with the layers of a volume, if its proof covers all of some runs.
+// withVerifiedRuns calls do with the layers of a volume, if all the runs lie within its verified runs.
 func (r *Reader) withProof(volume int, runs []block.Run, do func(chain) error) (isProven bool, _ error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -62,9 +62,9 @@ func (r *Reader) withProof(volume int, runs []block.Run, do func(chain) error) (
 	return true, do(p.layers)
 }
 
-// DifferencesTo calls found, in ascending order, for the blocks of a volume that differ in the state base. That counts as
-// zeroes behind its end. It costs what the layers between the two states hold. Its findings count only if it succeeds, because it
-// ends by holding them against the sums of both states.
+// DifferencesTo calls found, in ascending order, for each block of a volume that differs in the backup base, which
+// counts as zeroes beyond its end. The cost is proportional to the layers between the two backups. The blocks are valid
+// only if DifferencesTo succeeds, because its last step verifies them against the checksums of both backups.
 func (r *Reader) DifferencesTo(ctx context.Context, volume int, base string, found func(block.Run) error) error {
 	other, err := NewReader(r.dir, base)
 	if err != nil {

@@ -4,7 +4,7 @@ import (
 	"github.com/urbd/urbd/internal/backup/block"
 )
 
-// A pile collects pieces that are read, so that they are hashed as one batch, which several CPUs can share.
+// A hashQueue collects pieces as they are read, so that they can be hashed as one batch on several CPUs.
 type pile struct {
 	block.Batch
 	room   []byte // The batch's data are the start of it. It has block.PerBatch blocks.
@@ -22,7 +22,8 @@ func (p *pile) add(next piece) (data []byte, stored []block.Hash) {
 	return p.Data[at*block.Size:], p.stored[at:]
 }
 
-// check hashes the batch, and calls misfit for each block that does not fit its stored hash, until that fails.
+// check hashes the batch, and calls mismatch for each block that does not match its stored hash, until mismatch returns
+// an error.
 func (p *pile) check(misfit func(in *piece, number int64) error) error {
 	p.Hash()
 	at := 0

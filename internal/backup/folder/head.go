@@ -11,8 +11,9 @@ import (
 	"github.com/urbd/urbd/internal/stored"
 )
 
-// A head is the image by which other programs open a volume of a state. It has the volume's size and no block. So a layer can
-// go on after its state has been removed, and a program that writes to a state spoils no other one.
+// headPath returns the path of a head, which is the image through which other programs open a volume of a backup. A
+// head has the volume's size and no blocks. So a layer can outlive its backup, and a program that writes to a head
+// corrupts no other backup.
 
 func headPath(dir string, v *model.Volume) string {
 	return fmt.Sprintf("%s/volume%d.qcow2", dir, v.Number)
@@ -26,7 +27,8 @@ const recordFile = "state.json"
 
 var recordKind = stored.Kind{Limit: 1 << 20, Next: "The volumes of that backup do not depend on it"}
 
-// A record lies beside the heads. It has the state's attachments, and what is needed to make the catalog again.
+// A record is the file state.json beside the heads. It has the backup's attachments, and what is needed to rebuild the
+// catalog.
 type record struct {
 	Folder      string            `json:"folder"`
 	Keep        model.Keep        `json:"keep"`
@@ -86,7 +88,7 @@ func (c *catalog) publish(dir *confined.Dir, s *model.State, attachments map[str
 	return dir.Sync(".")
 }
 
-// withdraw takes the folder of a state away in one step, and returns where it is now.
+// withdraw atomically renames the folder of a backup to a temporary name, which it returns.
 func withdraw(dir *confined.Dir, name string) (string, error) {
 	spare := spareName()
 	if err := withReserve(dir, func() error { return dir.Rename(name, spare) }); err != nil {

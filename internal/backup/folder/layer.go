@@ -11,10 +11,11 @@ import (
 	"github.com/urbd/urbd/internal/backup/qcow2"
 )
 
-// writeBackEvery is after how many bytes a layer is handed to the disk, so that the disk works beside us and not after us.
+// writeBackEvery is the number of bytes after which writeback of a layer is started, so that it overlaps with the
+// backup.
 const writeBackEvery = 16 << 20
 
-// layerFiles is an open layer. A block's hash has the same place among the hashes as the block has in the image's file.
+// layerFiles is an open layer. The hashes are in the same order as the blocks in the image file.
 type layerFiles struct {
 	layer
 	image        *qcow2.Image
@@ -23,8 +24,8 @@ type layerFiles struct {
 	unwritten    int64        // The bytes since the last write-back.
 }
 
-// A growingFile is made longer before it is written to. XFS allocates ahead of a write behind the end of a file, and the next
-// such write would turn that room into a part of the file.
+// A growingFile is extended before it is written to. XFS preallocates beyond a write past the end of a file, and the
+// next such write would make that space a permanent part of the file.
 type growingFile struct {
 	*confined.File
 	length int64
@@ -43,7 +44,7 @@ func (f *growingFile) Truncate(length int64) error {
 	return f.File.Truncate(length)
 }
 
-// asDamage tells a file that is gone, short or malformed from a failure of the machine.
+// asDamage wraps the error for a missing, short or malformed file in ErrDamaged, and returns other errors unchanged.
 func asDamage(path string, err error) error {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -58,7 +59,8 @@ func asDamage(path string, err error) error {
 
 func (l *layerFiles) explain(err error) error { return asDamage(imagePath(l.Name), err) }
 
-// readLayer goes by the image alone, as QEMU does, because a Writer may have changed the catalog since it was read.
+// readLayer opens a layer for reading. Like QEMU it relies on the image header alone, because a Writer may have changed
+// the catalog since it was read.
 func readLayer(dir *confined.Dir, name string) (_ *layerFiles, err error) {
 	l := &layerFiles{Name: name}
 	defer l.closeAfter(&err)
@@ -163,9 +165,9 @@ func inCluster(first, end int64) (cluster int64, mask uint32, next int64) {
 	return cluster, uint32(uint64(1)<<(next-first)-1) << (first % qcow2.ClusterBlocks), next
 }
 
-// write stores blocks with their hashes, in as few writes as their places allow.
+// write stores blocks with their hashes, and joins those that are adjacent in the file into one write.
 func (l *layerFiles) write(first int64, data []byte, hashes []block.Hash) error {
-	var at, count int64 // These are the blocks that have their place, and have not been written yet.
+	var at, count int64 // The blocks that are allocated but not yet written.
 	for next, end := first, first+int64(len(hashes)); next < end; {
 		cluster, mask, behind := inCluster(next, end)
 		e, err := l.image.Set(cluster, mask, 0)

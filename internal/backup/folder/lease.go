@@ -16,23 +16,25 @@ import (
 	"github.com/urbd/urbd/internal/pattern"
 )
 
-// A lease gives one Writer the folder. A lock cannot: on a share it may stay on the client, and a process that hangs keeps it.
+// A lease gives one Writer exclusive use of the folder. A file lock would not do: on a network share it may be local to
+// the client, and a process that hangs keeps it.
 //
-// Each contender makes an empty file, and then looks for those of others. The owner touches its file while it makes progress,
-// and changes nothing in the folder unless that has just succeeded. So whoever removes the file has the folder a moment later.
+// Each contender creates an empty file, and then looks for those of others. The owner touches its file while it makes
+// progress, and changes nothing in the folder unless a touch has just succeeded. So whoever removes the file owns the
+// folder a moment later.
 type lease struct {
 	dir  *confined.Dir
 	name string
-	file *confined.File // It is locked, which shows within its confined.Dir.LockScope that its process lives.
+	file *confined.File // Its lock shows, within one confined.Dir.LockScope, that the owner is alive.
 
 	mu      sync.Mutex
 	renewed time.Time
 }
 
 const (
-	// leaseTerm is for how long a sender may make no progress.
+	// leaseTerm is how long a sender may go without progress before it loses the lease.
 	leaseTerm = 2 * time.Minute
-	// renewEvery is for how long an owner relies on its last touch.
+	// renewEvery is how long an owner relies on its last touch.
 	renewEvery = 250 * time.Millisecond
 )
 
@@ -44,7 +46,7 @@ var (
 	errEvicted = fmt.Errorf("%w, because this one has made no progress for %v. Repeat the command", model.ErrBusy, leaseTerm)
 )
 
-// takeLease also guards all changes of dir, until the lease is released.
+// takeLease acquires the lease. Until it is released, every change of dir first renews it.
 func takeLease(dir *confined.Dir) (*lease, error) {
 	scope, err := dir.LockScope()
 	if err != nil {
@@ -59,7 +61,7 @@ func takeLease(dir *confined.Dir) (*lease, error) {
 		if l.release(); !errors.Is(err, model.ErrBusy) || tries == 4 {
 			return nil, err
 		}
-		time.Sleep(mathrand.N(50 * time.Millisecond)) // Two that have come at once have both stepped back.
+		time.Sleep(mathrand.N(50 * time.Millisecond)) // Two simultaneous contenders both back off.
 	}
 }
 
@@ -154,7 +156,7 @@ func hasSender(dir *confined.Dir) bool {
 	return slices.ContainsFunc(rivals, rival.isAtWork)
 }
 
-// renew fails if the folder has been taken away.
+// renew touches the lease, and fails if another sender has evicted it.
 func (l *lease) renew() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -15,8 +15,9 @@ import (
 	"github.com/urbd/urbd/internal/pattern"
 )
 
-// A note is an empty file beside the catalog, whose name says something of a state. So it takes no room, cannot be damaged,
-// and is made while a sender has the folder.
+// A marker is an empty file beside the catalog whose name says something about a backup: hold-NUMBER-HOLDER pins it,
+// and suspect-NUMBER records a failed check. A marker takes no space, cannot become corrupt, and can be created without
+// the lease.
 
 var (
 	holderName = pattern.Lazy(`^[A-Za-z0-9_.@-]{1,128}$`)
@@ -29,7 +30,7 @@ func holdName(s *model.State, holder string) string {
 }
 func suspectName(s *model.State) string { return fmt.Sprintf("suspect-%d", s.Number) }
 
-// noted returns the number of the state that a note is about.
+// parseMarker returns the number of the backup that a marker is about, and the holder if the marker is a pin.
 func noted(name string) (number int64, holder string, isNote bool) {
 	match := noteName().FindStringSubmatch(name)
 	if match == nil || (match[1] == "hold") != (match[3] != "") {
@@ -43,7 +44,7 @@ func (c *catalog) state(number int64) *model.State {
 	return find(c.States, func(s model.State) bool { return s.Number == number })
 }
 
-// readNotes fills in what the names in the folder say of the states.
+// readMarkers sets the pins, the failed checks and the renamed folders of the backups from the names in the folder.
 func (c *catalog) readNotes(dir *confined.Dir) error {
 	names, err := dir.List(".")
 	if err != nil {
@@ -72,7 +73,8 @@ func (c *catalog) readNotes(dir *confined.Dir) error {
 	return nil
 }
 
-// noteRenamed finds the states that the images in a folder stand on. It goes by their text, because QEMU may have written to them.
+// noteRenamed finds the backups whose heads are in the folder name. It searches the images for the name of a layer
+// instead of parsing them, because QEMU may have written to them.
 func (c *catalog) noteRenamed(dir *confined.Dir, name string) error {
 	files, err := dir.List(name)
 	if _, isErrno := errors.AsType[syscall.Errno](err); err != nil && !isErrno { // It is a link that leads out of the folder.
@@ -123,8 +125,8 @@ func chooseIn(dir *confined.Dir, word string) (model.State, error) {
 	return model.Choose(c.States, word)
 }
 
-// hold looks at the catalog after it has made its note, and dropStates at the notes after it has written the catalog. So one of
-// them sees the other.
+// pin creates the marker and then reads the catalog, while dropBackups writes the catalog and then reads the markers.
+// So at least one of them sees the other.
 func hold(dir *confined.Dir, s model.State, holder string) error {
 	if !holderName().MatchString(holder) {
 		return fmt.Errorf("%.64q cannot pin a backup: a name has up to 128 letters, digits and signs of _.@-", holder)
@@ -134,12 +136,12 @@ func hold(dir *confined.Dir, s model.State, holder string) error {
 		_, err = chooseIn(dir, s.Name())
 	}
 	if err != nil && !slices.Contains(s.Holds, holder) {
-		_ = dir.Remove(holdName(&s, holder)) // A hold too many harms nothing.
+		_ = dir.Remove(holdName(&s, holder)) // A leftover pin does no harm.
 	}
 	return err
 }
 
-// release ends the hold of one holder, or with "" those of all.
+// unpin removes the pin of one holder, or all pins if holder is empty.
 func release(dir *confined.Dir, s model.State, holder string) error {
 	for _, h := range s.Holds {
 		if holder == "" || holder == h {

@@ -11,9 +11,9 @@ import (
 	"github.com/urbd/urbd/internal/backup/model"
 )
 
-// A layer that is the top of no state is merged with its child. That frees the blocks which the child hides, and shortens the
-// chain, but needs room for the child's other blocks until it is done. Without that room the hidden blocks are freed in place,
-// and the layer stays for now. So pruning never fails for lack of room.
+// A layer that is no longer the top of any backup is merged with its child. That frees the blocks which the child
+// hides, and shortens the chain, but temporarily needs space for the child's other blocks. Without that space the
+// hidden blocks are punched out, and the layer stays for now. So pruning never fails for lack of space.
 
 // retryAfter is for how long a merge is put off.
 const retryAfter = time.Hour
@@ -100,7 +100,7 @@ func (w *Writer) hasRoomToMerge(parent, child *layer) (bool, error) {
 	return err == nil && blocks*(block.Size+2*block.HashSize) < room, err
 }
 
-// isAsLeft reports whether nobody has written to some layers since they were last known to be right.
+// isUnmodified reports whether nobody has written to the layers since they were last known to be intact.
 func (w *Writer) isAsLeft(layers ...*layer) bool {
 	return !slices.ContainsFunc(layers, func(l *layer) bool {
 		stamp, err := stampOf(w.dir, l)
@@ -139,11 +139,12 @@ func (w *Writer) freeHidden(l, above *layer) error {
 	return err
 }
 
-// finishMerge copies the blocks of a child into the layer c.Merging, and then puts that layer in the child's place. It costs
-// what the child holds, however large the layer is. The child hides every block that is written, so all states stay whole, and
-// an interrupted merge is just repeated.
+// finishMerge copies the blocks of a child into the layer c.Merging, and then replaces the child with that layer. The
+// cost is proportional to the child, however large the layer is. The child hides every block that is written, so all
+// backups stay intact, and an interrupted merge is simply repeated.
 //
-// isWatched is false in that case: the layer's stamp then cannot tell our writes from those of somebody else.
+// isWatched is false for such a repetition, because the layer's stamp then cannot tell our writes from those of
+// somebody else.
 func (w *Writer) finishMerge(isWatched bool, progress model.Progress) error {
 	c := w.catalog
 	parent, child := *c.layer(c.Merging), c.childOf(c.Merging)
@@ -217,7 +218,8 @@ func (w *Writer) undoCopy(child string, parent *layer) error {
 	return err
 }
 
-// copyDown copies the hashes as they are stored, so a block that has rotted is still found afterwards.
+// copyDown copies the child's blocks into parent. It copies the stored hashes too, so that a corrupt block is still
+// detected afterwards.
 func (w *Writer) copyDown(child string, parent layer, progress model.Progress) error {
 	from, err := readLayer(w.dir, child)
 	if err != nil {

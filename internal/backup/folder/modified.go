@@ -7,8 +7,8 @@ import (
 	"github.com/urbd/urbd/internal/backup/model"
 )
 
-// isTouched reports whether a file that the newest state needs is missing, or has been written to by somebody else. It reads
-// no data. A sender changes these files itself, so nothing can be told while one is at work.
+// isModified reports whether a file that the newest backup needs is missing, or has been written to by somebody else.
+// It reads no data. It returns false while a sender is running, because that changes these files itself.
 func isTouched(dir *confined.Dir, c *catalog) bool {
 	newest := c.newest()
 	if newest == nil || c.Merging != "" || hasFilesAsLeft(dir, c, newest) || hasSender(dir) {

@@ -10,7 +10,7 @@ import (
 	"github.com/urbd/urbd/internal/backup/model"
 )
 
-// Do carries out an order in the folder at a path, as in confined.OpenDir.
+// Do carries out an operation on a folder. base and path are as for confined.OpenDir.
 func Do(ctx context.Context, base, path string, o model.Order, progress model.Progress) (out model.Outcome, _ error) {
 	dir, err := confined.OpenDir(base, path, o.Task == model.Create)
 	if err != nil {

@@ -5,8 +5,8 @@ import (
 	"github.com/urbd/urbd/internal/backup/qcow2"
 )
 
-// This file has the disk fetch many scattered pieces at once. The kernel reads ahead only where reads follow each other, so each
-// piece would cost a wait of its own.
+// This file prefetches scattered pieces. The kernel reads ahead only for sequential reads, so without it each piece
+// would wait for the disk on its own.
 
 // needs says what is going to be read of each piece.
 type needs bool
@@ -16,10 +16,10 @@ const (
 	dataAndHashes needs = true
 )
 
-// mostAhead is the number of pieces that are asked for before the first of them is read.
+// maxPrefetch is the number of pieces that are prefetched before the first of them is read.
 const mostAhead = 512
 
-// walkAhead is walk for the blocks of some runs, which ascend. Runs of zeroes are left out.
+// walkPrefetching is like walk for the blocks of ascending runs, but prefetches the pieces. It skips runs of zeroes.
 func (c chain) walkAhead(runs []block.Run, what needs, do func(piece) error) error {
 	var asked []piece
 	blocks := int64(0)
@@ -50,7 +50,7 @@ func (c chain) walkAhead(runs []block.Run, what needs, do func(piece) error) err
 	return flush()
 }
 
-// askFor leaves the long pieces to the kernel, which reads further ahead there than we would.
+// prefetch asks the kernel to read the short pieces. For long ones the kernel's own readahead does better.
 func askFor(pieces []piece, what needs) {
 	const page = 4096
 	var lastLayer *layerFiles

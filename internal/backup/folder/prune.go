@@ -14,7 +14,7 @@ import (
 	"github.com/urbd/urbd/internal/backup/qcow2"
 )
 
-// recover brings the folder in line with its catalog.
+// recover cleans up after an interrupted Writer, so that the folder matches its catalog.
 func (w *Writer) recover() error {
 	c := w.catalog
 	if err := c.checkAgainst(w.dir); err != nil {
@@ -100,8 +100,8 @@ func numberOf(name string) int64 {
 	return number
 }
 
-// checkAgainst refuses a catalog that the folder's files contradict, before anything is removed on its word. A checksum does
-// not tell an earlier copy of the catalog, and 0.4 writes none.
+// checkAgainst refuses a catalog that the folder's files contradict, before that catalog causes anything to be removed.
+// A checksum does not detect an outdated copy of the catalog, and 0.4 writes none.
 func (c *catalog) checkAgainst(dir *confined.Dir) error {
 	names, err := dir.List(".")
 	if err != nil {
@@ -162,7 +162,8 @@ func isHidden(name string) bool {
 	return strings.HasPrefix(name, ".nfs") || strings.HasPrefix(name, ".fuse_hidden")
 }
 
-// sweep removes the states, layers and notes that the catalog does not list. The states go first, because they need the layers.
+// sweep removes the backups, layers and markers that the catalog does not list. The backups go first, because they
+// depend on the layers.
 func (w *Writer) sweep() error {
 	// A Writer that has failed may have left names that are visible and not yet durable. We are about to rely on them.
 	if err := errors.Join(w.dir.Sync(layersDir), w.dir.Sync(".")); err != nil {
@@ -186,7 +187,7 @@ func (w *Writer) sweep() error {
 	return nil
 }
 
-// unlisted returns the paths of all that is ours and has no place in the catalog. The layers are last.
+// unlisted returns the paths of our files that the catalog does not list. The layers are last.
 func (c *catalog) unlisted(dir *confined.Dir) ([]string, error) {
 	isListed := map[string]bool{}
 	for _, s := range c.States {
@@ -214,7 +215,7 @@ func (c *catalog) unlisted(dir *confined.Dir) ([]string, error) {
 	return paths, err
 }
 
-// takeBack frees the room of a state that has not been committed, but for the part of a first copy that the catalog lists.
+// discardUncommitted frees the space of a backup that was not committed, except for the checkpoint of a first backup.
 func (w *Writer) takeBack() (err error) {
 	c, err := readCatalog(w.dir)
 	if err != nil {
@@ -243,7 +244,8 @@ func (w *Writer) prune(ctx context.Context, progress model.Progress) error {
 			return err
 		}
 	}
-	// A state that goes may be the last one without some damage that nobody has seen yet.
+	// A backup that is about to be removed may be the last one without some undetected corruption, so its successor is
+	// verified first.
 	needed, heirs := c.Keep.Needed(c.States), map[int64]bool{}
 	for i := 1; i < len(c.States); i++ {
 		if before, s := &c.States[i-1], &c.States[i]; !needed[before.Number] && before.Damage == "" && s.Damage == "" {
@@ -291,7 +293,7 @@ func (w *Writer) dropStates() error {
 		if err := c.write(w.dir); err != nil {
 			return err
 		}
-		// A hold that has come meanwhile brings its state back.
+		// A pin that was added meanwhile brings its backup back.
 		if err := (&catalog{States: states}).readNotes(w.dir); err != nil {
 			return err
 		}

@@ -10,14 +10,16 @@ import (
 	"github.com/urbd/urbd/internal/backup/model"
 )
 
-// This file reads a state in any order.
+// This file has random access to a backup.
 
 var rangeBuffers = sync.Pool{New: func() any { return new([block.PerBatch * block.Size]byte) }}
 
-// ReadRuns is Read for the blocks of some runs, which ascend and do not touch. If take is nil, the blocks are only checked.
+// ReadRuns is like Read for the blocks of some runs, which ascend and are not adjacent. If take is nil, the blocks are
+// only verified.
 //
-// The first call for a volume holds all its stored hashes against the state's sum, which reads a 128th of the volume's size. So a
-// block that a layer has lost does not pass for zeroes or for older data. Blocks that DifferencesTo has found need no such check.
+// The first call for a volume verifies all its stored hashes against the backup's checksum, which reads 1/128 of the
+// volume's size. So a block that a layer has lost is not mistaken for zeroes or for older data. Blocks that
+// DifferencesTo has found need no such check.
 func (r *Reader) ReadRuns(ctx context.Context, volume int, runs []block.Run, take func(*block.Batch) error) error {
 	if len(runs) == 0 || len(runs) > model.MaxRuns {
 		return fmt.Errorf("%d runs of blocks cannot be read at once", len(runs))
@@ -42,8 +44,8 @@ func (r *Reader) ReadRuns(ctx context.Context, volume int, runs []block.Run, tak
 	return r.withChain(ctx, volume, block.Run{First: runs[0].First, Count: runs[len(runs)-1].End() - runs[0].First}, read)
 }
 
-// Extent returns the first part of a run that is all zeroes, or that may hold data. Short holes count as data, because a
-// question for each would cost more than their zeroes.
+// Extent returns the first part of a run that is either all zeroes or may have data. Short holes count as data, because
+// a round trip for each would cost more than sending their zeroes.
 func (r *Reader) Extent(ctx context.Context, volume int, run block.Run) (part block.Run, err error) {
 	const shortestHole = block.PerBatch
 	errFound := errors.New("the extent has ended")

@@ -15,17 +15,17 @@ import (
 	"github.com/urbd/urbd/internal/backup/qcow2"
 )
 
-// readBack is how far the pass over all stored blocks has come. It goes by the blocks of the volumes, and takes each in all
-// states, so no merge and no new state sets it back.
+// readBack is the position of the incremental verification of all stored blocks. The pass goes by volume offset, and
+// verifies each range in all backups, so neither a merge nor a new backup sets it back.
 type readBack struct {
-	IsOn   bool      `json:"on"` // A release that reads back has kept the folder since 0.4 last did.
+	IsOn   bool      `json:"on"` // False if 0.4, which does not verify, was the last to write the catalog.
 	Volume int       `json:"volume,omitempty"`
 	Block  int64     `json:"block,omitempty"`
-	Moved  time.Time `json:"moved,omitzero"` // When it last went on.
-	Ended  time.Time `json:"ended,omitzero"` // When it last came to its end.
+	Moved  time.Time `json:"moved,omitzero"` // When the pass last advanced.
+	Ended  time.Time `json:"ended,omitzero"` // When a pass last completed.
 }
 
-// due returns how many bytes a backup reads of the earlier states.
+// due returns how many bytes of the earlier backups a new backup has to verify.
 func (r readBack) due(now time.Time) int64 {
 	const least, perSecond = 16 << 20, 1 << 20
 	if r.Moved.IsZero() {
@@ -34,7 +34,7 @@ func (r readBack) due(now time.Time) int64 {
 	return least + perSecond*int64(max(now.Sub(r.Moved), 0)/time.Second)
 }
 
-// readBack reads the states that have never been read, and about so many bytes of the others.
+// readBack verifies the backups that have never been verified, and about the given number of bytes of the others.
 func (w *Writer) readBack(ctx context.Context, bytes int64, progress model.Progress) error {
 	c := w.catalog
 	unread, mayInherit := map[int64]bool{}, false
@@ -64,7 +64,8 @@ func (w *Writer) readBack(ctx context.Context, bytes int64, progress model.Progr
 	return c.write(w.dir)
 }
 
-// readAdditions reads what some states add to those before them. If that is damaged, it reads all states to see which are hit.
+// readAdditions verifies the blocks that some backups add to their predecessors. If it finds corruption, it verifies
+// all backups to find the affected ones.
 func (w *Writer) readAdditions(ctx context.Context, numbers map[int64]bool, progress model.Progress) (isWhole bool, _ error) {
 	if len(numbers) == 0 {
 		return true, nil
@@ -80,11 +81,11 @@ func (w *Writer) readAdditions(ctx context.Context, numbers map[int64]bool, prog
 	return true, nil
 }
 
-// readAll reads every stored block once, and notes of each state whether it is whole.
+// readAll reads every stored block once, and records for each backup whether it is intact.
 func (w *Writer) readAll(ctx context.Context, progress model.Progress) error {
 	c, s := w.catalog, w.newSurvey(ctx, progress)
 	for i := range c.Layers {
-		c.Layers[i].Stamp, _ = stampOf(w.dir, &c.Layers[i]) // The survey finds a file that is missing.
+		c.Layers[i].Stamp, _ = stampOf(w.dir, &c.Layers[i]) // The verifier reports a missing file.
 		c.Layers[i].IsBroken = false
 	}
 	if err := s.readWhole(); err != nil {
@@ -118,7 +119,8 @@ func (c *catalog) endPass() {
 	}
 }
 
-// readOn goes on with the pass. At its end it holds all tables against the sums, which reads the hashes and no block.
+// continuePass continues the incremental verification. At the end of a pass it verifies all tables against the
+// checksums, which reads the hashes but no data.
 func (w *Writer) readOn(ctx context.Context, bytes int64, progress model.Progress) error {
 	const window = 32 * qcow2.ClusterBlocks
 	c, s := w.catalog, w.newSurvey(ctx, progress)
@@ -166,7 +168,7 @@ func (w *Writer) readOn(ctx context.Context, bytes int64, progress model.Progres
 	return nil
 }
 
-// A survey reads states for a Writer, and collects what is wrong with them.
+// A verifier reads backups for a Writer, and collects their corruption.
 type survey struct {
 	*Writer
 	ctx                context.Context
@@ -186,7 +188,7 @@ type survey struct {
 type finding struct {
 	broken error          // Its tables, its hashes or whole files are damaged, so nothing can be built on it.
 	rotten map[int64]bool // Only the data of these blocks are damaged.
-	rot    error          // It describes one block that has rotted.
+	rot    error          // It describes one of those blocks.
 }
 
 // mostRotten bounds the memory of a finding. A volume with more counts as broken.
@@ -296,7 +298,7 @@ func (s *survey) open(p *part, tops map[string]*model.Volume, opened map[string]
 	}
 }
 
-// readListed opens a layer, and holds it against the catalog.
+// readListed opens a layer, and verifies it against the catalog.
 func readListed(dir *confined.Dir, listed *layer) (_ *layerFiles, err error) {
 	l, err := readLayer(dir, listed.Name)
 	if err != nil {
@@ -315,8 +317,8 @@ func readListed(dir *confined.Dir, listed *layer) (_ *layerFiles, err error) {
 	return l, nil
 }
 
-// readParts reads the blocks between from and to. A state inherits the damage of the one below it, but for the blocks that it
-// has anew.
+// readParts verifies the blocks between from and to. A backup inherits the corruption of its predecessor, except in the
+// blocks that it replaces.
 func (s *survey) readParts(parts []part, from, to int64) error {
 	findings := map[*model.Volume]finding{}
 	for _, p := range parts {
@@ -386,7 +388,7 @@ func (s *survey) readPart(p *part, from, to int64, f *finding) error {
 	return err
 }
 
-// readPiece adds a piece to the pile. s.stored has its hashes.
+// readPiece reads a piece into the hash queue. s.stored has its hashes.
 func (s *survey) readPiece(p piece, f *finding) error {
 	if !s.pile.hasRoomFor(p) {
 		if err := s.checkPile(f); err != nil {
@@ -404,7 +406,7 @@ func (s *survey) readPiece(p piece, f *finding) error {
 	return err
 }
 
-// checkPile notes the rotten blocks of the pile, and empties it.
+// checkQueue records the corrupt blocks of the hash queue, and empties it.
 func (s *survey) checkPile(f *finding) error {
 	defer s.pile.empty()
 	return s.pile.check(func(in *piece, number int64) error {

@@ -18,14 +18,15 @@ import (
 
 // List reads what a folder holds.
 func List(dir *confined.Dir) (model.Listing, error) {
-	// The senders are looked at first. So the states are those after a sender that has just ended.
+	// The leases are read first, so that the listing includes the backup of a sender that has just ended.
 	isBusy := hasSender(dir)
 	c, err := readCatalog(dir)
 	if err != nil {
 		return model.Listing{}, err
 	}
 	l := model.Listing{ID: c.ID, Keep: c.Keep, States: c.States, IsBusy: isBusy, ReadsBack: c.ReadBack.IsOn, ReadBack: c.ReadBack.Ended, IsTouched: !isBusy && isTouched(dir, c)}
-	// States share their blocks, so one failed check puts all in doubt until the next backup has read them.
+	// Backups share their blocks, so after one failed check none counts as verified until the next backup has read
+	// them.
 	for i := range l.States {
 		if s := &l.States[i]; len(c.suspects) > 0 {
 			s.Whole, l.ReadsBack = time.Time{}, true
@@ -75,7 +76,8 @@ func NewReader(dir *confined.Dir, word string) (*Reader, error) {
 	return r, nil
 }
 
-// whileUnsettled repeats open for as long as it fails while a Writer changes the folder, because files come and go then.
+// retryWhileChanging retries open for as long as it fails and the catalog keeps changing, because a Writer creates and
+// removes files.
 func whileUnsettled(dir *confined.Dir, open func(*catalog) error) error {
 	var failure error
 	var before *catalog
@@ -100,7 +102,7 @@ func (r *Reader) State() model.State { return r.state }
 // Attachments returns what the sender has stored beside the volumes.
 func (r *Reader) Attachments() (map[string][]byte, error) { return readAttachments(r.dir, &r.state) }
 
-// Close lets the state go.
+// Close unlocks the backup.
 func (r *Reader) Close() error {
 	for _, layers := range r.chains {
 		layers.close()
@@ -152,8 +154,8 @@ func (r *Reader) Read(ctx context.Context, volume int, take func(*block.Batch) e
 	return r.unlessRemoved(err)
 }
 
-// unlessRemoved replaces the error of a read if the state has gone meanwhile. A sender on another client of a share may not see
-// our locks, and the layers then go on as those of a later state.
+// unlessRemoved replaces a read error with a clearer one if the backup has been removed meanwhile. A sender on another
+// client of a network share may not see our locks, and then merges the layers into a later backup.
 func (r *Reader) unlessRemoved(err error) error {
 	if errors.Is(err, model.ErrDamaged) || isGone(err) {
 		if c, failed := readCatalog(r.dir); failed == nil && c.state(r.state.Number) == nil {
@@ -186,8 +188,8 @@ type gatherer struct {
 	failed error // It is that of take.
 }
 
-// mayBeMerged reports whether the layers are worth opening again. When a sender on another client has merged an open file, NFS takes
-// that away, and FUSE mixes it with its successor.
+// mayBeMerged reports whether reopening the layers may fix an error. When a sender on another client has merged an open
+// file, NFS invalidates it, and FUSE mixes it with the file that replaces it.
 func mayBeMerged(err error) bool {
 	return errors.Is(err, syscall.ESTALE) || errors.Is(err, model.ErrDamaged)
 }

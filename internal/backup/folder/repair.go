@@ -16,12 +16,13 @@ import (
 	"github.com/urbd/urbd/internal/pattern"
 )
 
-// A folder whose name begins with asideDir gets what a repair cannot list, and the damaged catalog. So a repair removes nothing.
+// asideDir begins the name of the folder that receives the corrupt catalog, and all files that a repair cannot list. So
+// a repair deletes nothing.
 const asideDir = "unlisted"
 
 var headName = pattern.Lazy(`^volume([0-9]{1,5})\.qcow2$`)
 
-// repair makes the catalog again from the folders of the states.
+// repair rebuilds the catalog from the folders of the backups.
 func repair(dir *confined.Dir, resource string) error {
 	if dir.Lacks(layersDir) {
 		return model.ErrNoCatalog
@@ -50,7 +51,7 @@ func repair(dir *confined.Dir, resource string) error {
 	if err := c.check(); err != nil {
 		return damaged("%v. Choose another folder for new backups; qemu-img can read the backups in this one", err)
 	}
-	// The rule may have been another one, so it must not remove what is there.
+	// The lost retention policy may have been a different one, so the backups that this one would delete are pinned.
 	kept := c.Keep.Kept(c.States)
 	for _, s := range c.States {
 		if !isRuleKnown || !kept[s.Number] {

@@ -11,19 +11,19 @@ import (
 	"github.com/urbd/urbd/internal/backup/qcow2"
 )
 
-// checkpointEvery bounds what a kill or a power cut takes from a first copy. Tests shorten it.
+// checkpointEvery limits how much work a kill or a power cut costs a first backup. Tests shorten it.
 var checkpointEvery = 10 * time.Second
 
-// A volumeWriter stores one volume of a new state. It never overwrites a block that the catalog vouches for.
+// A volumeWriter stores one volume of a new backup. It never overwrites a block that the catalog refers to.
 //
-// A first copy goes into a base, and any later one into an overlay. A first copy that goes on has both: what has changed in
-// the part that is there goes into an overlay, and the rest is added to the base. A second pass puts one more
-// overlay on top, if anything has changed.
+// A first backup goes into a base layer, and any later one into an overlay. A resumed first backup has both: changes to
+// the part that is already stored go into an overlay, and the rest is appended to the base. A second pass adds one more
+// overlay, if anything has changed.
 type volumeWriter struct {
 	w *Writer
 	*model.Volume
 
-	old    chain // It has what the folder had before, below the block stored.
+	old    chain // The layers that the folder had before. Their blocks below stored are valid.
 	stored int64
 	rotten map[int64]bool // These blocks of old have to be sent again.
 	next   int64          // Blocks below this one have been put.
@@ -158,7 +158,7 @@ func (v *volumeWriter) storedHashes(runs []block.Run) ([]block.Hash, error) {
 		if r.IsZero {
 			continue
 		}
-		clear(rest[min(max(v.stored-r.First, 0), r.Count):r.Count]) // A first copy that goes on is adding these blocks to old.
+		clear(rest[min(max(v.stored-r.First, 0), r.Count):r.Count]) // A resumed first backup is adding these blocks to old.
 		for i := range r.Count {
 			if v.rotten[r.First+i] {
 				rest[i] = block.Hash{1} // No data have this hash.
@@ -227,7 +227,7 @@ func (v *volumeWriter) zero(from, to int64) error {
 	})
 }
 
-// checkpoint makes a first copy durable as far as it has come.
+// checkpoint makes the progress of a first backup durable.
 func (v *volumeWriter) checkpoint() error {
 	if v.base == nil || v.next <= v.stored {
 		return nil

@@ -30,7 +30,7 @@ type Writer struct {
 
 	mu         sync.Mutex
 	catalog    *catalog
-	mustHeal   bool            // The folder was in doubt from the start, so the sender compares every block.
+	mustHeal   bool            // Corruption was known or suspected from the start, so the sender compares every block.
 	findings   map[int]finding // What Verify has found in each volume of the newest state.
 	isVerified bool
 	isUrgent   bool
@@ -125,10 +125,10 @@ func (w *Writer) Status() model.Status {
 	return s
 }
 
-// Alive says that the sender makes progress, although it may have nothing to store. Without that it loses the folder.
+// Alive renews the lease. A sender calls it when it makes progress but has nothing to store.
 func (w *Writer) Alive() error { return w.lease.renew() }
 
-// step runs do under the mutex, unless the Writer is spent. A failure spends it.
+// step runs do under the mutex. After a failed step or the last one, it returns errOutOfOrder.
 func (w *Writer) step(do func() error) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -141,7 +141,7 @@ func (w *Writer) step(do func() error) error {
 	}
 	w.isSpent = w.isSpent || err != nil
 	if newest := w.catalog.newest(); errors.Is(err, model.ErrDamaged) && w.request != nil && newest != nil {
-		_ = makeNote(w.dir, suspectName(newest)) // Without the note, the next backup meets the same damage and tries again.
+		_ = makeNote(w.dir, suspectName(newest)) // Without the marker, the next backup meets the same corruption and tries again.
 	}
 	if confined.IsFull(err) {
 		return fmt.Errorf("%w. Make room there, or keep fewer backups: 'urbdadm backup --prune FOLDER' takes the options --keep-*", err)
@@ -149,9 +149,9 @@ func (w *Writer) step(do func() error) error {
 	return err
 }
 
-// Verify reads all states if the newest one is in doubt: after a failed check, or if a file's size or times are not as they
-// were left, as in a folder that has been copied. It then frees the room of states that have been removed by hand, because
-// the new state may need that room.
+// Verify reads all backups if the newest one is suspect: after a failed check, or if the size or the times of a file
+// have changed, as in a folder that has been copied. It then frees the space of backups that were removed by hand,
+// because the new backup may need it.
 func (w *Writer) Verify(ctx context.Context, progress model.Progress) error {
 	return w.step(func() error {
 		if w.isVerified {
@@ -180,7 +180,8 @@ func (w *Writer) isNewestChanged() bool {
 	return checkFolderOf(w.dir, newest) != nil
 }
 
-// Begin decides whether the folder takes a state. A new rule holds at once, so that it makes room for that state.
+// Begin decides whether the folder accepts a backup. A new retention policy applies at once, so that it frees space for
+// that backup.
 func (w *Writer) Begin(ctx context.Context, q model.Request, progress model.Progress) error {
 	return w.step(func() error {
 		if q.IsSecondPass {
@@ -321,7 +322,7 @@ func (w *Writer) Commit() (s model.State, err error) {
 	return s, err
 }
 
-// Prune reads the new state back, and a part of the others. It then removes the states that nobody needs.
+// Prune verifies the new backup and a part of the others, and then removes the backups that are no longer needed.
 func (w *Writer) Prune(ctx context.Context, progress model.Progress) (model.Pruned, error) {
 	if w.isUrgent {
 		return w.pruneAfter(ctx, 0, progress)
@@ -352,7 +353,8 @@ func (w *Writer) pruneAfter(ctx context.Context, bytes int64, progress model.Pro
 	return p, err
 }
 
-// Close notes how far a first copy has come, frees the room of any other state that has failed, and gives up the folder.
+// Close checkpoints an interrupted first backup, frees the space of any other uncommitted backup, and releases the
+// lease.
 func (w *Writer) Close() (err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

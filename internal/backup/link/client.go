@@ -172,7 +172,7 @@ func decodeFailure(payload []byte) error {
 	return f
 }
 
-// printable is for a text that goes to a terminal.
+// printable replaces control characters, for a text that goes to a terminal.
 func printable(text string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) {
@@ -195,7 +195,7 @@ func (c *Client) firstWaiter(isAnswered bool) *waiter {
 	return w
 }
 
-// lost returns why the server does not take a frame. Its last frame says that better than a broken pipe does.
+// lost returns why a frame could not be sent. The server's last frame explains that better than a broken pipe does.
 func (c *Client) lost() error {
 	c.out.file.Close()
 	<-c.ended

@@ -1,10 +1,13 @@
-// Package link carries the calls of a folder's Writer and Reader to another machine.
+// Package link is the protocol that carries the calls of a folder's Writer and Reader to another machine.
 //
 //	Client --ssh HOST urbdadm backup-node--> Serve --> folder.Writer, folder.Reader
 //
-// After the server's greeting, both sides send frames: a kind, a length of four bytes, and a payload. The server handles them
-// in their order, and answers each call and each comparison in that order. The client sends on without waiting for answers,
-// and blocks have none. The server's first failure is its last frame.
+// After the server's greeting, both sides send frames: a kind, a length of four bytes, and a payload. The server
+// handles them in order, and answers each call and each comparison in that order. The client pipelines its frames, and
+// blocks are not acknowledged. The server's first failure is its last frame.
+//
+// frame.go has the framing, and blocks.go the encoding of blocks. client.go, methods.go and ssh.go are the client.
+// server.go is the server, and stall.go detects that its disk hangs.
 package link
 
 import (
@@ -33,7 +36,7 @@ const (
 	greeting   = "urbd-backup 1\n"
 )
 
-// Patience is for how long either side waits for a sign of life from the other one.
+// Timeout is how long either side waits for a heartbeat from the other one.
 const Patience = 2 * time.Minute
 
 type kind byte
@@ -44,7 +47,7 @@ const (
 	kindFailure                 // The payload is a failure, in JSON.
 	kindCompare                 // The payload is a digest and runs.
 	kindBlocks                  // The payload is a digest, runs, and their data compressed with zstd.
-	kindBeat                    // It is a sign of life. That of the server has two numbers, its progress. That of the client counts its steps.
+	kindBeat                    // A heartbeat. The server's has its progress in two numbers, and the client's counts its steps.
 )
 
 // The longest payloads. Only an answer may be as long as a catalog, so a receiver never takes more than maxPayload.
@@ -71,7 +74,7 @@ type call struct {
 // maxCall bounds the JSON of a call, which takes many times its length when it is decoded.
 const maxCall = 256 << 10
 
-// refusals are the errors that keep their identity on the way.
+// refusals are the errors that errors.Is still recognizes on the other side.
 var refusals = map[string]error{"busy": model.ErrBusy, "older": model.ErrOlder, "foreign": model.ErrForeign, "damaged": model.ErrDamaged,
 	"no-catalog": model.ErrNoCatalog, "not-made": confined.ErrNotMade, "vanished": model.ErrVanished}
 
@@ -94,7 +97,7 @@ func failureOf(err error) []byte {
 	return text
 }
 
-// ErrSilent says that the other side has given no sign of life within the patience.
+// ErrSilent means that the other side has sent nothing within the timeout.
 var ErrSilent = errors.New("the other side has fallen silent")
 
 // patientReader fails when a read gets nothing for too long.
@@ -169,7 +172,7 @@ func (w *frameWriter) waitForEver() {
 	_ = w.file.SetWriteDeadline(time.Time{}) // A file without deadlines has none to remove.
 }
 
-// write fails only if the other side takes nothing at all for too long, so a slow link is no silent one.
+// write times out only if the other side accepts no byte at all, so a slow link is not mistaken for a dead one.
 func (w *frameWriter) write(b []byte) error {
 	for len(b) > 0 {
 		if w.patience > 0 {
@@ -187,7 +190,7 @@ func (w *frameWriter) write(b []byte) error {
 
 func beatPeriod(patience time.Duration) time.Duration { return min(time.Second, patience/8) }
 
-// beat sends signs of life until stop is closed or one cannot be sent.
+// beat sends heartbeats until stop is closed or a send fails.
 func (w *frameWriter) beat(patience time.Duration, stop <-chan struct{}, payload func() []byte) error {
 	ticker := time.NewTicker(beatPeriod(patience))
 	defer ticker.Stop()

@@ -9,7 +9,7 @@ import (
 
 // The methods in this file do what those of the same names in package folder do. They end with the context of NewClient.
 
-// Do is folder.Do.
+// Do runs folder.Do on the server.
 func (c *Client) Do(path string, o model.Order, progress model.Progress) (out model.Outcome, err error) {
 	err = c.call(call{Method: "List", Folder: []byte(path), Order: o}, waiter{progress: progress}, &out)
 	if err != nil {
@@ -34,7 +34,7 @@ func checkState(s *model.State) error {
 	return nil
 }
 
-// OpenWriter is folder.OpenWriter.
+// OpenWriter runs folder.OpenWriter on the server.
 func (c *Client) OpenWriter(path, known string) error {
 	err := c.call(call{Method: "NewWriter", Folder: []byte(path), Known: known}, waiter{}, &c.status)
 	if err != nil || c.status.Newest == nil {
@@ -43,21 +43,21 @@ func (c *Client) OpenWriter(path, known string) error {
 	return checkState(c.status.Newest)
 }
 
-// Alive is that of folder.Writer. The next sign of life tells the server.
+// Alive records progress, which the next heartbeat reports to the server.
 func (c *Client) Alive() error {
 	c.steps.Add(1)
 	return nil
 }
 
-// Status is that of folder.Writer.
+// Status returns the folder's status as OpenWriter has received it.
 func (c *Client) Status() model.Status { return c.status }
 
-// Verify is that of folder.Writer.
+// Verify runs folder.Writer.Verify on the server.
 func (c *Client) Verify(_ context.Context, progress model.Progress) error {
 	return c.call(call{Method: "Verify"}, waiter{progress: progress}, nil)
 }
 
-// Begin is that of folder.Writer.
+// Begin runs folder.Writer.Begin on the server.
 func (c *Client) Begin(_ context.Context, q model.Request, progress model.Progress) error {
 	if err := q.CheckAttachments(); err != nil {
 		return err
@@ -65,13 +65,13 @@ func (c *Client) Begin(_ context.Context, q model.Request, progress model.Progre
 	return c.call(call{Method: "Begin", Request: &q}, waiter{progress: progress}, nil)
 }
 
-// BeginVolume is that of folder.Writer.
+// BeginVolume runs folder.Writer.BeginVolume on the server.
 func (c *Client) BeginVolume() (stored int64, err error) {
 	err = c.call(call{Method: "BeginVolume"}, waiter{}, &stored)
 	return stored, err
 }
 
-// Compare is that of folder.Writer.
+// Compare runs folder.Writer.Compare on the server.
 func (c *Client) Compare(runs []block.Run, digest block.Hash) ([]block.Hash, error) {
 	answer, err := c.ask(kindCompare, appendRuns(nil, digest, runs), waiter{})
 	if err != nil {
@@ -93,7 +93,7 @@ func hashesIn(answer []byte, runs []block.Run) ([]block.Hash, error) {
 	return hashes, nil
 }
 
-// Put is that of folder.Writer. It does not wait for the server, so a later call may be the one that fails.
+// Put sends blocks to folder.Writer.Put. It does not wait for the server, so a later call may report its failure.
 func (c *Client) Put(b *block.Batch) error {
 	if c.out.send(kindBlocks, c.packer.pack(b)) != nil {
 		return c.lost()
@@ -101,7 +101,7 @@ func (c *Client) Put(b *block.Batch) error {
 	return nil
 }
 
-// Commit is that of folder.Writer.
+// Commit runs folder.Writer.Commit on the server.
 func (c *Client) Commit() (s model.State, err error) {
 	if err := c.call(call{Method: "Commit"}, waiter{}, &s); err != nil {
 		return s, err
@@ -109,7 +109,7 @@ func (c *Client) Commit() (s model.State, err error) {
 	return s, checkState(&s)
 }
 
-// Prune is that of folder.Writer.
+// Prune runs folder.Writer.Prune on the server.
 func (c *Client) Prune(_ context.Context, progress model.Progress) (p model.Pruned, err error) {
 	err = c.call(call{Method: "ReadBackAndPrune"}, waiter{progress: progress}, &p)
 	p.Damage = printable(p.Damage)
@@ -119,7 +119,7 @@ func (c *Client) Prune(_ context.Context, progress model.Progress) (p model.Prun
 	return p, err
 }
 
-// NewReader is folder.NewReader.
+// NewReader runs folder.NewReader on the server.
 func (c *Client) NewReader(path, state string) error {
 	if err := c.call(call{Method: "NewReader", Folder: []byte(path), State: state}, waiter{}, &c.state); err != nil {
 		return err
@@ -127,10 +127,10 @@ func (c *Client) NewReader(path, state string) error {
 	return checkState(&c.state)
 }
 
-// State is that of folder.Reader.
+// Backup describes the backup that NewReader has opened.
 func (c *Client) State() model.State { return c.state }
 
-// Attachments is that of folder.Reader.
+// Attachments runs folder.Reader.Attachments on the server.
 func (c *Client) Attachments() (files map[string][]byte, err error) {
 	if c.state.Attached > 0 {
 		err = c.call(call{Method: "Attachments"}, waiter{}, &files)
@@ -138,17 +138,17 @@ func (c *Client) Attachments() (files map[string][]byte, err error) {
 	return files, err
 }
 
-// Check is that of folder.Reader. The blocks stay on the other machine.
+// Check runs folder.Reader.Check on the server. The blocks stay on that machine.
 func (c *Client) Check(_ context.Context, progress model.Progress) error {
 	return c.call(call{Method: "Check"}, waiter{progress: progress}, nil)
 }
 
-// Read is that of folder.Reader.
+// Read runs folder.Reader.Read on the server.
 func (c *Client) Read(_ context.Context, volume int, take func(*block.Batch) error) error {
 	return c.call(call{Method: "Read", Volume: volume}, waiter{take: take}, nil)
 }
 
-// Extent is that of folder.Reader.
+// Extent runs folder.Reader.Extent on the server.
 func (c *Client) Extent(_ context.Context, volume int, run block.Run) (part block.Run, err error) {
 	if err := c.call(call{Method: "Extent", Volume: volume, Run: run}, waiter{}, &part); err != nil {
 		return part, err
@@ -159,7 +159,7 @@ func (c *Client) Extent(_ context.Context, volume int, run block.Run) (part bloc
 	return part, nil
 }
 
-// ReadRuns is that of folder.Reader.
+// ReadRuns runs folder.Reader.ReadRuns on the server.
 func (c *Client) ReadRuns(_ context.Context, volume int, runs []block.Run, take func(*block.Batch) error) error {
 	q := call{Method: "ReadRuns", Volume: volume, Runs: runs}
 	if take == nil {
@@ -170,7 +170,7 @@ func (c *Client) ReadRuns(_ context.Context, volume int, runs []block.Run, take 
 	return c.call(q, waiter{take: take}, nil)
 }
 
-// HashesOf is that of folder.Reader.
+// HashesOf runs folder.Reader.HashesOf on the server.
 func (c *Client) HashesOf(_ context.Context, volume int, runs []block.Run, digest block.Hash) ([]block.Hash, error) {
 	var answer []byte
 	err := c.call(call{Method: "HashesOf", Volume: volume, Runs: runs, Digest: digest}, waiter{}, &answer)
@@ -180,7 +180,7 @@ func (c *Client) HashesOf(_ context.Context, volume int, runs []block.Run, diges
 	return hashesIn(answer, runs)
 }
 
-// DifferencesTo is that of folder.Reader.
+// DifferencesTo runs folder.Reader.DifferencesTo on the server.
 func (c *Client) DifferencesTo(_ context.Context, volume int, base string, found func(block.Run) error) error {
 	take := func(b *block.Batch) error {
 		return b.Each(func(r block.Run, _ []byte, _ []block.Hash) error { return found(r) })

@@ -31,7 +31,7 @@ type server struct {
 
 	disk *stallDetector
 
-	steps       []byte // It is the payload of the client's last sign of life.
+	steps       []byte // The payload of the client's last heartbeat.
 	packer      packer
 	unpacker    unpacker
 	done, total atomic.Int64
@@ -117,7 +117,7 @@ func (s *server) serve(ctx context.Context, in *frameReader) error {
 	}
 }
 
-// noteSteps keeps the folder for a client that makes progress.
+// noteSteps renews the lease if the client's heartbeat shows progress.
 func (s *server) noteSteps(steps []byte) error {
 	if s.writer == nil || bytes.Equal(steps, s.steps) {
 		return nil
@@ -201,7 +201,7 @@ func (s *server) open(ctx context.Context, c call) (_ any, err error) {
 		if s.reader, err = folder.NewReader(s.dir, c.State); err != nil {
 			return nil, err
 		}
-		s.out.waitForEver() // A restore takes no blocks while it fills a hole with zeroes, and it keeps no sender out.
+		s.out.waitForEver() // A restore accepts no blocks while it zeroes a hole, and a reader blocks no sender.
 		return s.reader.State(), nil
 	default:
 		return folder.Do(ctx, s.base, path, c.Order, s.progress)

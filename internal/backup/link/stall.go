@@ -9,9 +9,11 @@ import (
 	"github.com/urbd/urbd/internal/proc/procfs"
 )
 
-// A stallDetector notices a server whose disk hangs. Such a server still sends its signs of life, so the client would wait for ever.
+// A stallDetector detects that the server's disk hangs. Such a server still sends heartbeats, so the client would wait
+// for ever.
 //
-// The detector counts those signs, and not time. None is sent while the client takes no data, and that wait is no fault of the disk.
+// The detector counts heartbeats instead of time. None is sent while the client accepts no data, and that wait is not
+// the disk's fault.
 type stallDetector struct {
 	frames  atomic.Uint64 // It grows before and after each frame, so it is odd while the server works on one, and while it closes the folder.
 	stalled chan error
@@ -22,14 +24,14 @@ type stallDetector struct {
 	waited          time.Duration
 }
 
-// newStallDetector allows more time than the patience, because a flush to a slow disk is one long wait.
+// newStallDetector allows more time than the link's timeout, because a flush to a slow disk is one long wait.
 func newStallDetector(patience time.Duration) *stallDetector {
 	return &stallDetector{stalled: make(chan error, 1), timeout: patience * 5 / 2, period: beatPeriod(patience)}
 }
 
-// tick is called for each sign of life.
+// tick is called for each heartbeat.
 func (d *stallDetector) tick() {
-	const enough = 4 << 10 // The signs of life and the detector itself read and write less.
+	const enough = 4 << 10 // The heartbeats and the detector itself move fewer bytes.
 	bytes, isCounted := procfs.BytesMoved(os.Getpid())
 	frames := d.frames.Load()
 	if d.waited += d.period; !isCounted || frames%2 == 0 || frames != d.lastFrames || bytes >= d.lastBytes+enough {

@@ -20,7 +20,7 @@ const (
 	maxAncestors = 128
 )
 
-// A Source says of what a state is a copy.
+// A Source says which data a backup is a copy of.
 type Source struct {
 	Resource string    `json:"resource"`
 	Node     string    `json:"node"`
@@ -35,27 +35,27 @@ type Volume struct {
 	Size    int64        `json:"size"` // It is in bytes.
 	Lineage view.Lineage `json:"lineage"`
 
-	// The folder fills in the rest.
+	// The folder engine sets the remaining fields.
 	Layer string     `json:"layer"`
-	Sum   block.Hash `json:"sum"` // It is the exclusive or of the hashes of all blocks.
+	Sum   block.Hash `json:"sum"` // The XOR of the hashes of all blocks.
 }
 
-// A State has all volumes of a resource as they were at one instant.
+// A Backup has all volumes of a resource as they were at one instant. Flags and stored keys call it a "state".
 type State struct {
 	Number int64 `json:"number"` // The states of a folder are counted from 1.
 	Source
 	Changed int64 `json:"changed"` // The bytes in which it differed from the state before.
 
 	Attached int       `json:"attached,omitempty"` // The number of its attachments.
-	Whole    time.Time `json:"whole,omitzero"`     // When it was last seen whole. It is zero while that is open, and after damage.
+	Whole    time.Time `json:"whole,omitzero"`     // When it was last found intact. It is zero before that, and after corruption.
 	Damage   string    `json:"damage,omitempty"`   // What is known to be wrong with it.
 
-	// These two are what the names in the folder say. The catalog's copy is never believed.
-	Holds   []string `json:"holds,omitempty"`   // Those who need the state, such as Pin.
+	// A folder derives these two from its file names, and ignores the catalog's copy.
+	Holds   []string `json:"holds,omitempty"`   // The holders of its pins, such as UserPin.
 	Renamed string   `json:"renamed,omitempty"` // A folder of another name that has the state's heads.
 }
 
-// Pin is the holder of the states that the user has pinned.
+// UserPin is the holder of the pins that "urbdadm backup --pin" adds.
 const Pin = "pin"
 
 // IsHeld reports whether something other than the retention policy keeps the backup.
@@ -70,7 +70,7 @@ func lastWhole(states []State) *State {
 	return nil
 }
 
-// Name is that of the state's folder.
+// Name returns the backup's name, which is made of its time and its number.
 func (s *State) Name() string {
 	return fmt.Sprintf("%s-%d", s.Time.UTC().Format("2006-01-02T150405Z"), s.Number)
 }
@@ -85,7 +85,8 @@ func (s *State) Volume(number int) *Volume {
 	return nil
 }
 
-// Choose returns the state that has a name or a number, or that is the snapshot of that name. The empty word stands for the newest state.
+// Choose returns the backup that has word as its name, its number or the name of its snapshot. The empty word selects
+// the newest backup.
 func Choose(states []State, word string) (State, error) {
 	if len(states) == 0 {
 		return State{}, fmt.Errorf("there is no complete backup yet: run 'urbdadm backup' to its end")
@@ -101,7 +102,7 @@ func Choose(states []State, word string) (State, error) {
 	return State{}, fmt.Errorf("there is no backup or snapshot %.64q: 'urbdadm backup --list' shows the backups", word)
 }
 
-// Check refuses a source that is past the limits.
+// Check returns an error if the source exceeds the limits.
 func (s *Source) Check() error {
 	for _, text := range []string{s.Resource, s.Node, s.Mark} {
 		if len(text) > maxText || strings.ContainsFunc(text, unicode.IsControl) {

@@ -4,7 +4,7 @@ import (
 	"errors"
 )
 
-// These are the refusals that a caller may want to tell apart.
+// Callers tell these errors apart, and package link preserves them across ssh.
 var (
 	ErrBusy     = errors.New("another backup is using the destination")
 	ErrOlder    = errors.New("this node's data are older than the newest backup")
@@ -13,5 +13,5 @@ var (
 	ErrVanished = errors.New("the folder of the earlier backups is not there. Mount its disk. If it is lost for good, add --anew to begin a new one")
 )
 
-// ErrNoCatalog says that no backup has begun in a folder.
+// ErrNoCatalog means that no backup has ever begun at a destination.
 var ErrNoCatalog = errors.New("it has no catalog.json, so it holds no backup. Check the name of the folder")

@@ -7,14 +7,15 @@ import (
 	"github.com/urbd/urbd/internal/view"
 )
 
-// A cluster that was forced to go on from an older disk lacks writes that the newest state has. When it has removed the
-// node that sent that state, it gives the state up by a hold. The hold does three things: the state stays for good, the
-// cluster's next state may follow it, and the removed nodes, whose data go on from it, are refused from then on.
+// A cluster that was forced to continue from an older disk lacks writes that the newest backup has. Once the cluster
+// has removed the node that sent that backup, it gives the backup up by pinning it with the holder GivenUp. The backup
+// then stays for good, the cluster's next backup may follow it, and the removed nodes, whose data descend from it, are
+// refused.
 
-// GivenUp is the holder of such a state.
+// GivenUp is the holder of the pin on such a backup.
 const GivenUp = "given-up"
 
-// IsGivenUp reports whether the state has that hold.
+// IsGivenUp reports whether the backup is pinned by GivenUp.
 func (s *State) IsGivenUp() bool { return slices.Contains(s.Holds, GivenUp) }
 
 // IsAheadOf reports whether the state is a copy of these volumes, and has a generation that they lack. s may be nil.
@@ -31,7 +32,8 @@ func (s *State) IsAheadOf(volumes []Volume) (isAhead bool) {
 	return isAhead
 }
 
-// isContinuedBy asks for all volumes, because both sides have the same generation of one that neither has written to.
+// isContinuedBy reports whether all the volumes descend from the backup. One is not enough, because both sides share
+// the generation of a volume that neither has written to.
 func (s *State) isContinuedBy(volumes []Volume) (isShared bool) {
 	for _, v := range volumes {
 		if stored := s.Volume(v.Number); stored != nil {
@@ -44,7 +46,7 @@ func (s *State) isContinuedBy(volumes []Volume) (isShared bool) {
 	return isShared
 }
 
-// RefuseGivenUp returns nil unless the volumes go on from one of the states that has been given up.
+// RefuseGivenUp returns an error if the volumes descend from a backup that has been given up.
 func RefuseGivenUp(states []State, volumes []Volume) error {
 	for _, s := range states {
 		if s.IsGivenUp() && s.isContinuedBy(volumes) {

@@ -5,28 +5,32 @@ import (
 	"time"
 )
 
-// Listing is what a folder holds.
+// Listing describes a destination and its backups.
 type Listing struct {
-	ID     string  `json:"id"` // It tells the folder from any other.
+	ID     string  `json:"id"` // It identifies the destination.
 	Keep   Keep    `json:"keep"`
 	States []State `json:"states"` // The oldest is first.
-	IsBusy bool    `json:"busy"`   // A sender has the folder, and makes progress.
+	IsBusy bool    `json:"busy"`   // A sender is using the destination, and makes progress.
 
-	ReadsBack bool      `json:"readsBack"`         // The states are read back. That is not so in a catalog of 0.4.
-	ReadBack  time.Time `json:"readBack,omitzero"` // When the last pass over all stored blocks has ended.
+	ReadsBack bool      `json:"readsBack"`         // The backups are verified, which they are not in a catalog of 0.4.
+	ReadBack  time.Time `json:"readBack,omitzero"` // When the last verification of all stored blocks ended.
 
-	// IsTouched says that files of the newest state are not as they were left. The next backup reads them, and heals.
+	// IsModified means that somebody else has changed files of the newest backup. The next backup verifies them, and
+	// replaces what is corrupt.
 	IsTouched bool `json:"touched,omitempty"`
 
-	// TakesSeveral says that the place keeps no sender out. IsBusy then means that some program is using it, and may miss a sender.
+	// AllowsConcurrentSenders means that the destination does not exclude other senders. IsBusy then means that some
+	// program is using it, and may miss a sender.
 	TakesSeveral bool `json:"-"`
-	// IsInDoubt says that a repository takes no state until it has been mended.
+	// NeedsRepair means that a repository refuses new backups until "urbdadm backup --repair" has succeeded.
 	IsInDoubt bool `json:"-"`
-	// Warnings say what a repository has lost beside the damage of its States. They are sentences without a full stop.
+	// Warnings say what a repository has lost apart from the corruption of its Backups. They are sentences without a
+	// full stop.
 	Warnings []string `json:"-"`
 }
 
-// LastWhole returns the newest state that was seen whole, or nil. In a catalog of 0.4, that is the newest state.
+// LastVerified returns the newest backup that is known to be intact, or nil. In a catalog of 0.4, that is the newest
+// backup.
 func (l Listing) LastWhole() *State {
 	if last := len(l.States) - 1; !l.ReadsBack && last >= 0 && l.States[last].Damage == "" {
 		return &l.States[last]
@@ -34,8 +38,8 @@ func (l Listing) LastWhole() *State {
 	return lastWhole(l.States)
 }
 
-// Removes returns the states that go with the rule k and would stay with the folder's own, once there is a state of the time
-// next. With the zero time there is no such state.
+// Removes returns the backups that the policy k would delete and the present policy would keep, after a further backup
+// at the time next. If next is zero, no further backup is assumed.
 func (l Listing) Removes(k Keep, next time.Time) []State {
 	states := slices.Clone(l.States)
 	if !next.IsZero() && len(states) > 0 {

@@ -2,39 +2,39 @@ package model
 
 import ()
 
-// A Task is something that is done to a folder without a volume.
+// A Task is a kind of Operation.
 type Task string
 
-// These are all tasks. Only Tend and Repair need the folder for themselves.
+// Only Maintain and Repair need exclusive use of the destination.
 const (
-	Look    Task = ""        // It changes nothing.
-	Watch   Task = "watch"   // It is Look, where IsBusy costs so much that Look leaves it out. A folder is never asked for it.
-	Create  Task = "create"  // It makes the folder and its catalog, if they are missing.
-	Hold    Task = "hold"    // The state stays until Holder releases it.
-	Release Task = "release" // It ends the hold of Holder, or all holds if that is empty.
-	Suspect Task = "suspect" // A check of the state has failed. The next backup reads all states, and heals.
-	Tend    Task = "tend"    // It reads states back and prunes, as Care says.
-	Repair  Task = "repair"  // It makes a damaged or missing catalog again.
+	Look    Task = ""        // Change nothing.
+	Watch   Task = "watch"   // Like List, but also set IsBusy where that is expensive. It is never sent to a folder.
+	Create  Task = "create"  // Create the destination, if it is missing.
+	Hold    Task = "hold"    // Keep the backup until Holder removes its pin.
+	Release Task = "release" // Remove the pin of Holder, or all pins if that is empty.
+	Suspect Task = "suspect" // Record a failed check, so that the next backup verifies all backups.
+	Tend    Task = "tend"    // Verify and prune, as Maintenance says.
+	Repair  Task = "repair"  // Rebuild the catalog of a folder, or the index of a repository.
 )
 
-// Care says how a folder is tended.
+// Maintenance has the arguments of the task Maintain.
 type Care struct {
-	Keep     *Keep `json:"keep"`     // If it is not nil, it is the folder's rule from now on.
-	ReadBack int64 `json:"readBack"` // About so many bytes of the states are read, from where that has stopped.
-	Frees    bool  `json:"frees"`    // An interrupted first copy is given up, and merges that were put off are tried.
+	Keep     *Keep `json:"keep"`     // If not nil, it replaces the retention policy.
+	ReadBack int64 `json:"readBack"` // About this many bytes are verified, from where the last verification stopped.
+	Frees    bool  `json:"frees"`    // Discard an interrupted first backup, and retry postponed merges.
 }
 
-// An Order is a task with its arguments.
+// An Operation is a task with its arguments. It acts on a destination, and needs no volume.
 type Order struct {
 	Task     Task   `json:"task"`
-	State    string `json:"state"` // It is as for Choose.
+	State    string `json:"state"` // It selects a backup, as for Choose.
 	Holder   string `json:"holder"`
 	Resource string `json:"resource"` // Repair gives this name to the states that 0.4 has stored.
 	Care     Care   `json:"care"`
 }
 
-// An Outcome is the folder after an order.
+// An Outcome describes the destination after an operation.
 type Outcome struct {
 	Listing
-	State State `json:"state,omitzero"` // It is the state that the order has named, as it was before.
+	State State `json:"state,omitzero"` // The backup that the operation has selected, as it was before.
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Progress is told how many bytes of how many are behind.
+// Progress is called with the number of bytes that are done, and their total.
 type Progress func(done, total int64)
 
 // MaxAttachments bounds the attachments of a state, in bytes. Each counts with its name, and with 16 bytes more.
@@ -20,20 +20,20 @@ type Status struct {
 	Newest *State `json:"newest"` // It is nil if there is no state yet. It has no Mark if the sender has to read everything.
 }
 
-// A Request asks for a new state.
+// A Request asks a destination to accept a new backup.
 type Request struct {
 	Source
 	Keep    *Keep `json:"keep"`              // If it is not nil, it is the folder's rule from now on.
-	Force   bool  `json:"force"`             // The state is taken though it is older, or of another volume.
-	AnyDate bool  `json:"anyDate,omitempty"` // The state is taken though the newest one has a later date.
+	Force   bool  `json:"force"`             // Accept the backup even if it is older, or of another volume.
+	AnyDate bool  `json:"anyDate,omitempty"` // Accept the backup even if the newest one has a later date.
 
-	Snapshot string `json:"-"`                // The name of a state that is a snapshot. A folder gets that as a hold, afterwards.
-	IsUrgent bool   `json:"urgent,omitempty"` // Somebody waits for the state, so Prune leaves the pass over all blocks to the next backup.
+	Snapshot string `json:"-"`                // The name of the snapshot, if any. A folder gets it afterwards, as a pin.
+	IsUrgent bool   `json:"urgent,omitempty"` // A user is waiting, so Prune does not verify earlier backups.
 
-	Origin string `json:"origin,omitempty"` // The data have started anew from the state of this name, in generations of their own.
+	Origin string `json:"origin,omitempty"` // The backup from which "init --from" has created these data, which have new generations.
 
-	// IsSecondPass says that the blocks so far were of no single instant. The same volumes follow once more, with all that
-	// has changed since the first Request, whose place this one takes.
+	// IsSecondPass means that the blocks sent so far were not of a single instant. The same volumes follow again, with
+	// all changes since the first Request, which this one replaces.
 	IsSecondPass bool `json:"secondPass,omitempty"`
 
 	FormerNames []string `json:"formerNames,omitempty"` // The folder may know the resource by one of these.
@@ -53,7 +53,8 @@ func (q *Request) CheckAttachments() error {
 	return nil
 }
 
-// Admit returns nil if a place may take the state. resource is the one that the place has, or "". The newest of its states is last.
+// Admit returns nil if a destination may accept the backup. resource is the name that the destination has recorded, or
+// "". The newest backup is last.
 func (q *Request) Admit(resource string, states []State) error {
 	if err := q.Check(); err != nil {
 		return err
@@ -87,13 +88,13 @@ func (q *Request) Admit(resource string, states []State) error {
 	return q.follows(newest)
 }
 
-// Pruned is what is left after Prune.
+// Pruned describes a destination after pruning.
 type Pruned struct {
-	Kept    int      `json:"kept"`    // So many states does the folder have.
-	Damaged []string `json:"damaged"` // These of them are damaged.
-	Damage  string   `json:"damage"`  // It is that of the newest state.
+	Kept    int      `json:"kept"`    // The number of backups that are left.
+	Damaged []string `json:"damaged"` // The names of the corrupt ones.
+	Damage  string   `json:"damage"`  // The corruption of the newest backup.
 
-	Warning string `json:"-"` // What has failed, in a place where that leaves the backup good.
+	Warning string `json:"-"` // What has failed without harm to the new backup.
 
 	MayShareCorruption bool `json:"-"` // The new state was forced into a repository with corrupt data that it may need.
 }

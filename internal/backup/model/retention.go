@@ -8,14 +8,15 @@ import (
 )
 
 const (
-	// MaxKept bounds the states that a Keep may ask for, and so the length of a chain of layers.
+	// MaxKept limits the backups that a Retention may keep, and so the length of a chain of layers.
 	MaxKept = 400
 	// MaxStates leaves room for states that stay because they are held or in use.
 	MaxStates = MaxKept + 50
 )
 
-// Keep says which states stay. Last counts the newest states. Each other field counts the last minutes, hours, days, weeks or months that
-// have a state, in UTC, and keeps the last state of each. The newest state always stays.
+// Retention is a retention policy. Last is the number of newest backups to keep. Each other field is a number of
+// minutes, hours, days, weeks or months in UTC, of which the last backup is kept. Periods without a backup are not
+// counted. The newest backup is always kept.
 type Keep struct {
 	Last     int `json:"last"`
 	Minutely int `json:"minutely,omitempty"`
@@ -25,10 +26,10 @@ type Keep struct {
 	Monthly  int `json:"monthly"`
 }
 
-// DefaultKeep is the rule of a folder that has not been given one.
+// DefaultRetention applies to a destination that has not been given a policy.
 var DefaultKeep = Keep{Last: 3, Daily: 7}
 
-// KeepFor returns the rule of a repeated backup that has not been given one. It thins out over those of minutes, hours and days
+// RetentionFor returns the default policy of a schedule with the given period. It uses those of minutes, hours and days
 // that are longer than the period.
 func KeepFor(period time.Duration) Keep {
 	k := DefaultKeep
@@ -41,7 +42,7 @@ func KeepFor(period time.Duration) Keep {
 	return k
 }
 
-// Check refuses a rule that keeps too much.
+// Check returns an error if the policy keeps too many backups.
 func (k Keep) Check() error {
 	counts := []int{k.Last, k.Minutely, k.Hourly, k.Daily, k.Weekly, k.Monthly}
 	sum := 0
@@ -53,7 +54,7 @@ func (k Keep) Check() error {
 	return nil
 }
 
-// String returns the options that set the rule.
+// String returns the command-line options that set the policy.
 func (k Keep) String() string {
 	minutely := ""
 	if k.Minutely > 0 {
@@ -62,7 +63,8 @@ func (k Keep) String() string {
 	return fmt.Sprintf("--keep-last %d%s --keep-hourly %d --keep-daily %d --keep-weekly %d --keep-monthly %d", k.Last, minutely, k.Hourly, k.Daily, k.Weekly, k.Monthly)
 }
 
-// Needed returns the numbers of the states that somebody needs. A damaged state never takes the place of a whole one.
+// Needed returns the numbers of the backups that must stay: those that the policy keeps, the pinned ones, and the last
+// verified one. A corrupt backup never displaces an intact one.
 func (k Keep) Needed(states []State) map[int64]bool {
 	needed := k.Kept(states)
 	maps.Copy(needed, k.Kept(slices.DeleteFunc(slices.Clone(states), func(s State) bool { return s.Damage != "" })))

@@ -8,8 +8,8 @@ import (
 	"github.com/urbd/urbd/internal/pattern"
 )
 
-// A snapshot is a state with a hold whose holder has the snapshot's name. So it adds nothing to the folder's format, and
-// release 0.5, which keeps every state that is held, prunes no snapshot.
+// A snapshot is a backup with a pin whose holder has the snapshot's name. So it adds nothing to the folder's format,
+// and every release that respects pins keeps it.
 
 const snapshotPrefix = "snapshot."
 
@@ -42,7 +42,8 @@ func (s *State) Snapshots() (names []string) {
 	return names
 }
 
-// CheckNewSnapshot refuses a name that is taken, and a snapshot that would leave the rule no room for its own states.
+// CheckNewSnapshot returns an error if the name is taken, or if another snapshot would leave no room for the backups
+// that the retention policy keeps.
 func (l Listing) CheckNewSnapshot(name string) error {
 	const spare = 10 // It is for the states that are held by restores, or in use.
 	if s, err := Choose(l.States, name); err == nil {

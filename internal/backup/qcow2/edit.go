@@ -93,7 +93,7 @@ func (im *Image) storePage() error {
 	return err
 }
 
-// Cut takes back an interrupted edit that has set only blocks from the given one on, in an image that had none of them before.
+// Cut rolls back an interrupted edit that has only appended blocks from the given one on.
 func (im *Image) Cut(block int64) error {
 	first := block / ClusterBlocks
 	if err := im.load(first); err != nil {

@@ -31,7 +31,7 @@ type Image struct {
 	Header
 	file File
 
-	clusters int64 // The number of the next cluster to be taken. In an image that is only read it is endless.
+	clusters int64 // The number of the next cluster to allocate. It is math.MaxInt64 in a read-only image.
 	counted  int64 // The reference counts of the clusters below this one are in the file.
 
 	table, tableAt int64 // The number of the L2 table that was looked up last, and its offset in the file or 0.
@@ -80,7 +80,7 @@ func (im *Image) Entry(cluster int64) (Entry, error) {
 	return e, nil
 }
 
-// Skip returns a cluster from the given one on, before which the image has nothing.
+// Skip returns the first cluster, from the given one on, that the image may have.
 func (im *Image) Skip(cluster int64) (int64, error) {
 	switch err := im.load(cluster); {
 	case err != nil:

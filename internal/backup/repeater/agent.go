@@ -29,8 +29,8 @@ type step string
 
 const (
 	stepLook    step = "look"
-	stepKeys    step = "keys"  // Tell the keys of the repository, for a node that is new.
-	stepCheck   step = "check" // Try whether the unit could keep Schedule.
+	stepKeys    step = "keys"  // Return the keys of the repository, for a new node.
+	stepCheck   step = "check" // Check whether the unit could follow Schedule.
 	stepMake    step = "make"  // Make the folder of Schedule, unless it is there.
 	stepInstall step = "install"
 	stepRemove  step = "remove"
@@ -43,11 +43,12 @@ type request struct {
 	Keys     *farcopy.Keys     `json:"Keys,omitempty"` // They open the repository of Schedule.
 
 	Anew bool `json:"Anew"` // A folder that has vanished may be begun again.
-	// IsCarried says that other nodes keep Schedule already. The node then neither makes the folder nor owes a state.
+	// IsCarried means that other nodes follow Schedule already. The node then neither creates the folder nor has to
+	// send a backup at once.
 	IsCarried bool `json:"IsCarried"`
 }
 
-// reply has what a node has after a step.
+// reply describes a node after a step.
 type reply struct {
 	Schedule   *farcopy.Schedule `json:"Schedule"`         // It is nil if the node has none.
 	Keys       *farcopy.Keys     `json:"Keys,omitempty"`   // Those of Schedule, after stepKeys.
@@ -120,7 +121,7 @@ func (q *request) place() (backup.Place, error) {
 	return place, err
 }
 
-// check returns nil for a folder that is yet to be made.
+// check lists the destination as the unit would. It returns nil for a folder that does not exist yet.
 func (q *request) check(ctx context.Context) (*model.Listing, error) {
 	if unit, err := systemd.States(ctx, farcopy.Unit(q.Resource)); err != nil {
 		return nil, fmt.Errorf("%w. --every needs systemd, and the units of urbd's package. Install that, or repeat the backup with cron", err)
@@ -158,7 +159,8 @@ func (q *request) check(ctx context.Context) (*model.Listing, error) {
 	return &l, nil
 }
 
-// checkIsOwn leaves the generations to the nodes that have good disks.
+// checkIsOwn returns an error if the newest backup is of another resource. Only a node with good disks also checks the
+// generations.
 func checkIsOwn(resource string, l *model.Listing) error {
 	if len(l.States) == 0 {
 		return nil

@@ -13,14 +13,15 @@ import (
 	"github.com/urbd/urbd/internal/remote"
 )
 
-// This file is how a node without a disk learns of the backup. It often has no key for the folder's host, and it does not
-// have a folder that lies on the other nodes.
+// This file gets the status of the backup on a diskless node. Such a node often has no ssh key for the folder's host,
+// and cannot see a folder that is local to the other nodes.
 
 func isDiskless(r *control.Resource) bool {
 	return r != nil && !slices.ContainsFunc(r.Devices, func(d control.Device) bool { return !d.Info.IntentionalDiskless })
 }
 
-// lookWithoutDisk begins with the way that has worked last, because a host may ban a node whose logins keep failing.
+// pollWithoutDisk polls the folder or asks the peers. It begins with the way that has worked last, because a host may
+// ban a node whose logins keep failing.
 func (r *runner) lookWithoutDisk(ctx context.Context, resource *control.Resource) error {
 	var folderErr, peersErr error
 	for _, asksPeers := range []bool{r.asksPeers, !r.asksPeers} {

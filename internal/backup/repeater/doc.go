@@ -1,11 +1,28 @@
-// Package repeater is "urbdadm backup --every".
+// Package repeater implements scheduled backups, "urbdadm backup --every".
 //
 //	Set, Spread, Remove --package remote--> Handler, in the agent on each node --writes--> the schedule, and enables the unit
-//	the unit: Run --looks at, and sends to--> the folder
+//	the unit: Run --polls, and sends to--> the destination
 //
-// The units of the nodes with disks never talk to each other. Each looks at the folder. watch.go decides which state there counts as
-// the backup, and how old it is, and turn.go decides from that whose turn it is. A wrong turn costs only time, because the
-// folder takes one sender at a time, and no state of an earlier generation than its newest.
+// The units of the nodes with disks never talk to each other. Each polls the destination, and decides from that whether
+// it is its turn to send. A wrong decision costs only time, because a folder admits one sender at a time, and no
+// destination accepts a backup of an earlier generation than its newest. A diskless node never sends, and asks its
+// peers if it cannot reach the destination.
 //
-// A diskless node never sends, and asks its peers if it cannot see the folder itself.
+// The command:
+//
+//	job.go        setting and removing a schedule on all nodes
+//	retention.go  the choice of the retention policy
+//	first.go      the wait for the first backup
+//	spread.go     copying a schedule to new nodes
+//	agent.go      the steps on each node
+//
+// The unit:
+//
+//	run.go        the main loop, and the status that it writes
+//	round.go      one backup or verification
+//	folder.go     the calls to package backup, with timeouts
+//	diskless.go   asking the peers
+//	watch.go      which backup counts, and how old it is
+//	identity.go   whether a backup is of this cluster's data
+//	turn.go       which node sends, and when
 package repeater

@@ -11,14 +11,15 @@ import (
 // This file waits for the first backup of a schedule.
 
 const (
-	// firstPatience leaves time for a node to stand in for one that hangs.
+	// firstTimeout leaves time for another node to take over from one that hangs.
 	firstPatience = stallLimit + time.Minute
-	// lingering lets the first backup of a small volume end, and all nodes see it.
+	// lingering is how long the command waits for the first backup of a small volume to end, and for all nodes to see
+	// it.
 	lingering  = 15 * time.Second
 	pollPeriod = 200 * time.Millisecond
 )
 
-// A beginning is what the nodes say of the first backup.
+// firstBackup summarizes what the nodes report of the first backup.
 type beginning struct {
 	success   string   // It is empty unless a backup is stored or under way.
 	obstacles []string // It has a line for each node with a disk that cannot send.

@@ -15,16 +15,17 @@ import (
 
 // This file reaches the folder through package backup.
 
-// lookPatience bounds a look, because nothing else does while ssh logs in, or while a share does not answer.
+// pollTimeout limits a poll, because nothing else does while ssh logs in, or while a network share does not answer.
 const lookPatience = time.Minute
 
 var (
 	errSilent = errors.New("the folder has not answered within a minute. Check the network and the folder's disk")
-	// errVanished says that there is no backup at a place, though its parent folder is there.
+	// errVanished means that the destination has no backup, although its parent folder exists.
 	errVanished = errors.New("the folder holds no backup. Check its name")
 )
 
-// within gives up on a look that does not end, and begins no other one until it has. slot has room for one element.
+// pollWithTimeout abandons a poll after pollTimeout, and starts no other one until that poll has returned. slot is a
+// semaphore of capacity one.
 func within(ctx context.Context, slot chan struct{}, look func(context.Context) (model.Listing, error)) (model.Listing, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, lookPatience, errSilent)
 	defer cancel()
@@ -58,7 +59,7 @@ func list(ctx context.Context, place backup.Place) (model.Listing, error) {
 	return l, err
 }
 
-// checkIsBound refuses an empty folder that stands in the place of the schedule's.
+// checkIsBound returns errVanished if an empty folder has replaced the one that the schedule was set up with.
 func checkIsBound(s *farcopy.Schedule, l *model.Listing) error {
 	if s.FolderID != "" && l.ID != "" && l.ID != s.FolderID && len(l.States) == 0 {
 		return errVanished
@@ -79,7 +80,7 @@ func send(ctx context.Context, o backup.Options) (backup.Result, error) {
 	return backup.Run(ctx, o)
 }
 
-// tend reads back what is a mebibyte for each second of tendPeriod.
+// maintain verifies 1 MiB for each second of maintenancePeriod, and prunes.
 func tend(ctx context.Context, place backup.Place) error {
 	_, err := place.Tend(ctx, backup.Care{ReadBack: int64(tendPeriod/time.Second) << 20}, io.Discard)
 	return err

@@ -12,8 +12,8 @@ import (
 	"github.com/urbd/urbd/internal/view"
 )
 
-// kin is what this node knows of the generations of its resource's data. They tell its states from those of another
-// cluster with the same names, and from those of the time before a new start.
+// identity is what this node knows of the data generations of its resource. They distinguish its backups from those of
+// another cluster with the same names, and from those made before an "init --from".
 type kin struct {
 	resource string
 	nodes    []string // All nodes that the resource has been seen with. In a unit, this one is first.
@@ -21,7 +21,7 @@ type kin struct {
 	origin   string // As from originOf.
 }
 
-// originOf returns the name of the state from which a resource has started anew, or "". r may be nil.
+// originOf returns the name of the backup from which "init --from" has created a resource, or "". r may be nil.
 func originOf(r *control.Resource) string {
 	if r == nil || r.Restore().IsUnfinished() || !r.Restore().LeavesFolder {
 		return ""
@@ -32,14 +32,15 @@ func originOf(r *control.Resource) string {
 type generations struct {
 	view.Lineage
 	since time.Time // The present generation had begun by then.
-	// isSure says that a good disk has told the generations. Any other device knows the present one at best.
+	// isTrusted means that the generations come from an UpToDate disk. Any other device knows only the current one at
+	// best.
 	isSure bool
 }
 
 // mostAncestors bounds the generations that are remembered. A disk reports only a few, and may go through more between two states.
 const mostAncestors = 128
 
-// learn takes nil for a resource that is not up.
+// update takes the generations from the daemon's status. r is nil for a resource that is not up.
 func (k *kin) learn(r *control.Resource, now time.Time) {
 	if r == nil {
 		return
@@ -76,7 +77,7 @@ func (k *kin) present() (all []model.Volume) {
 	return all
 }
 
-// claims returns nil if a state is of this resource's data, or they have started anew from it, or have given it up.
+// claims returns nil if a backup is of this resource's data, is their origin, or has been given up by this cluster.
 func (k *kin) claims(s *model.State) error {
 	if !backup.IsNameOf(k.resource, s.Resource) {
 		return fmt.Errorf("%w: it has the backup of %q. Choose another folder", backup.ErrForeign, s.Resource)
@@ -99,7 +100,7 @@ func (k *kin) claims(s *model.State) error {
 	return nil
 }
 
-// leftBehind returns since when this node has a later generation than a state, if it has.
+// leftBehind reports whether this node has a later generation than a backup, and since when.
 func (k *kin) leftBehind(s *model.State) (since time.Time, ok bool) {
 	for _, v := range s.Volumes {
 		if g := k.volumes[v.Number]; g.isSure && slices.Contains(g.Ancestors, v.Lineage.Current) && (!ok || g.since.Before(since)) {

@@ -18,7 +18,7 @@ type Job struct {
 	Resource string
 	Hosts    []string      // The nodes that take part, as ssh knows them.
 	Diskless []string      // Those of them that have no disk.
-	Keep     *backup.Keep  // The rule that the schedule's options give, or nil.
+	Keep     *backup.Keep  // The policy that the schedule's options give, or nil.
 	Keys     *farcopy.Keys // They open the repository of the schedule, if that has one.
 	Anew     bool          // A folder that has vanished may be begun again.
 	Yes      bool          // The plan needs no confirmation.
@@ -30,7 +30,7 @@ type Job struct {
 	nodes []*node
 }
 
-// node is a host with what it has said last.
+// node is a host with its last reply.
 type node struct {
 	*remote.Session
 	reply
@@ -83,7 +83,7 @@ func describe(s *farcopy.Schedule) string {
 	return text
 }
 
-// Set has the nodes keep a schedule, after showing the plan. It returns when a backup is under way.
+// Set installs a schedule on all nodes, after showing the plan. It returns when a backup is under way.
 func (j *Job) Set(want *farcopy.Schedule) error {
 	defer j.close()
 	if err := remote.ReachAll(j.Hosts, j.reach); err != nil {

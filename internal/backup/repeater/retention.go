@@ -11,17 +11,17 @@ import (
 	"github.com/urbd/urbd/internal/backup/model"
 )
 
-// This file chooses the rule by which a repeated backup keeps its states.
+// This file chooses the retention policy of a scheduled backup.
 
-// isDefault reports whether nobody needs to have chosen a rule.
+// isDefault reports whether a policy is one of the defaults, so that no user need have chosen it.
 func isDefault(k model.Keep) bool {
 	withoutMinutes := model.KeepFor(time.Hour) // A schedule that was stored for a node or a receiver of 0.4 has it.
 	withoutMinutes.Last = 60
 	return slices.Contains([]model.Keep{model.DefaultKeep, model.KeepFor(time.Hour), model.KeepFor(time.Minute), withoutMinutes}, k)
 }
 
-// ruleOfRound returns the rule that a round sets, or nil. A schedule that has only a default sets it with its first state, and
-// then gives way to any rule that somebody chooses for the folder.
+// retentionOfRound returns the policy that a round sets, or nil. A schedule with a default policy sets it with its
+// first backup, and afterwards yields to any policy that a user chooses for the destination.
 func ruleOfRound(ofSchedule *model.Keep, ofFolder model.Keep, isFirst bool) *model.Keep {
 	if ofSchedule != nil && isDefault(*ofSchedule) && !isDefault(ofFolder) && !isFirst {
 		return nil
@@ -29,7 +29,7 @@ func ruleOfRound(ofSchedule *model.Keep, ofFolder model.Keep, isFirst bool) *mod
 	return ofSchedule
 }
 
-// withRule returns a schedule whose options give a rule.
+// withRetention returns a copy of the schedule whose options give the policy k.
 func withRule(s farcopy.Schedule, k model.Keep) *farcopy.Schedule {
 	s.Options = maps.Clone(s.Options)
 	for name, count := range map[string]int{"last": k.Last, "minutely": k.Minutely, "hourly": k.Hourly, "daily": k.Daily} {
@@ -40,7 +40,8 @@ func withRule(s farcopy.Schedule, k model.Keep) *farcopy.Schedule {
 	return &s
 }
 
-// chooseRule completes a schedule that has no rule, unless a folder has a rule that somebody has chosen. It returns nil then.
+// chooseRetention returns the schedule and the policy that it sets. A schedule without one gets the default for its
+// period, unless a user has chosen a policy for the destination. The policy is nil in that case.
 func (j *Job) chooseRule(want *farcopy.Schedule) (*farcopy.Schedule, *model.Keep) {
 	if j.Keep != nil {
 		return want, j.Keep
@@ -52,7 +53,7 @@ func (j *Job) chooseRule(want *farcopy.Schedule) (*farcopy.Schedule, *model.Keep
 	return withRule(*want, k), &k
 }
 
-// describeRule names the rule, and the states that it removes from each folder.
+// describeRetention names the policy, and the backups that it removes from each folder.
 func (j *Job) describeRule(k *model.Keep) string {
 	var text strings.Builder
 	if k != nil {

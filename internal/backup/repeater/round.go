@@ -10,12 +10,12 @@ import (
 	"github.com/urbd/urbd/internal/backup/farcopy"
 )
 
-// stallLimit is longer than the time after which the folder is taken from a sender that makes no progress.
+// stallLimit is longer than the time after which a sender without progress loses its lease.
 const stallLimit = 3 * time.Minute
 
 var errStalled = errors.New("the backup has made no progress for three minutes, and was given up. Check this node's disks, the link and the folder's disk")
 
-// A round is one backup or read-back of this node. The unit goes on looking at the folder meanwhile.
+// A round is one backup or verification by this node. The unit keeps polling meanwhile.
 type round struct {
 	isBackup bool
 	began    time.Time

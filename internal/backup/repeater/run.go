@@ -22,18 +22,20 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
-// This file is what the unit of a node runs.
+// This file is the main loop of a node's backup unit.
 
 const (
-	// lookPeriod bounds the time for which health does not know that the folder is gone.
+	// maxPollPeriod limits how long it takes health to notice that the folder is gone.
 	lookPeriod = 30 * time.Second
-	// resticLookPeriod is longer, because each look costs a second of CPU time, and requests that a cloud charges for.
+	// maxResticPollPeriod is longer, because each poll costs a second of CPU time, and requests that a cloud charges
+	// for.
 	resticLookPeriod = longestPause
-	// tendPeriod is the time between two read-backs, if backups are rarer. Each backup reads back too.
+	// maintenancePeriod is the time between two verifications, if backups are rarer than that. Each backup verifies
+	// too.
 	tendPeriod = time.Hour
 )
 
-// surroundings is all that a unit asks of the world. Tests have their own.
+// environment has all I/O of a unit, so that tests can replace it.
 type surroundings struct {
 	now      func() moment
 	resource func() *control.Resource // It is nil if the resource is not up.
@@ -46,7 +48,7 @@ type surroundings struct {
 	giveUp   func(ctx context.Context, state string) error
 }
 
-// runner keeps the schedule of one resource.
+// runner follows the schedule of one resource.
 type runner struct {
 	surroundings
 	name     string
@@ -57,8 +59,8 @@ type runner struct {
 	watch    watch
 
 	isLooking  chan struct{} // It has an element while a look is under way, which may hang in a file system.
-	asksPeers  bool          // This diskless node has last learned of the backup from a peer.
-	seen       sight         // What the last look has shown that has reached the folder.
+	asksPeers  bool          // This diskless node got its last status from a peer.
+	seen       sight         // The result of the last poll that has reached the folder.
 	looked     time.Time     // When the last look began, or that of the peer who has told of it.
 	lookErr    error
 	sendErr    error // That of this node's last backup, unless another node has sent one since.
@@ -70,8 +72,8 @@ type runner struct {
 	status farcopy.Status // Its times are by the steady clock.
 }
 
-// Run repeats the backup of a resource whenever it is this node's turn, until ctx ends. o has the options of b's schedule,
-// and attachments gives each round what its state holds beside the volumes.
+// Run makes a backup of a resource whenever it is this node's turn, until ctx ends. o has the options of b's schedule,
+// and attachments returns the files that each backup stores beside the volumes.
 func Run(ctx context.Context, b *farcopy.Backup, o backup.Options, attachments func() map[string][]byte, log zerolog.Logger) {
 	date, boot := time.Now().Round(0), servicefile.Now()
 	world := surroundings{
@@ -190,7 +192,7 @@ func (r *runner) isAheadByRemovedNode(resource *control.Resource) bool {
 		slices.ContainsFunc(r.removed(), func(n removed.Node) bool { return isSameHost(n.Name, s.Node) })
 }
 
-// giveUpNewest lets the backup go on behind the state that is ahead.
+// giveUpNewest pins the backup that is ahead as given up, so that the schedule can continue.
 func (r *runner) giveUpNewest(ctx context.Context, resource *control.Resource) {
 	s := r.seen.ahead
 	_, r.lookErr = within(ctx, r.isLooking, func(ctx context.Context) (model.Listing, error) { return model.Listing{}, r.giveUp(ctx, s.Name()) })
@@ -201,7 +203,8 @@ func (r *runner) giveUpNewest(ctx context.Context, resource *control.Resource) {
 	}
 }
 
-// look sets seen and lookErr. It looks again after a backup of this node, so nothing counts but what the folder shows.
+// poll sets seen and pollErr. It also runs after this node's own backup, so the status reflects only what the
+// destination shows.
 func (r *runner) look(ctx context.Context, resource *control.Resource) {
 	before := r.seen
 	if isDiskless(resource) {
@@ -243,7 +246,7 @@ func (r *runner) lookAtFolder(ctx context.Context, resource *control.Resource) e
 	return nil
 }
 
-// publishSight puts what the runner knows into the status, and logs an error if it is new.
+// publishObservation writes what the runner knows to the status, and logs an error if it is new.
 func (r *runner) publishSight(self standing) {
 	var text string
 	if err := cmp.Or(r.lookErr, r.sendErr, r.seen.fault); err != nil {

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Spread gives the schedule that one of Hosts has to those of staying that lack it. It asks nothing.
+// Spread copies the schedule that one of Hosts has to those hosts in staying that lack it. It asks for no confirmation.
 func (j *Job) Spread(staying []string) error {
 	defer j.close()
 	for _, host := range j.Hosts {

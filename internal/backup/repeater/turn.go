@@ -11,14 +11,14 @@ import (
 
 // This file decides when this node sends a state. It has no I/O and no clock.
 
-// standing is how fit this node is to send, beside its peers.
+// fitness says whether this node can send a backup, and how it ranks among its peers.
 type standing struct {
 	isFit    bool
 	fitPeers []string
-	rank     int // So many fit peers are to be preferred. A Secondary comes before a Primary, and then the lower node-id.
+	rank     int // The number of fit peers that rank higher. A Secondary comes before a Primary, and then the lower node-id.
 }
 
-// standingOf takes nil for a resource that is not up.
+// fitnessOf derives the fitness from the daemon's status. r is nil for a resource that is not up.
 func standingOf(r *control.Resource) (s standing) {
 	if r == nil {
 		return s
@@ -39,20 +39,21 @@ func standingOf(r *control.Resource) (s standing) {
 	return s
 }
 
-// These times are counted in pauses.
+// These times are in units of turn.pause.
 const (
-	// senderGrace is how long a state may be due before a node stands in for a sender that seems fit. A new sender has to
-	// read the whole volume, so a short trouble of the old one must not bring that about.
+	// senderGrace is how long a backup may be overdue before a node takes over from a sender that seems fit. A new
+	// sender has to read the whole volume, so a brief fault of the old one must not cause that.
 	senderGrace = 6
 	// rankStep is the head start of each node that is to be preferred.
 	rankStep = 2
-	// standBack is how long a node whose backups keep failing leaves the folder to the others, which cannot take it while it is busy.
+	// standBack is how long a node whose backups keep failing leaves the folder to the others, which cannot use it
+	// while it is busy.
 	standBack = senderGrace + 3*rankStep
 )
 
 const shortestPause, urgentPause, longestPause = 2 * time.Second, 5 * time.Second, 5 * time.Minute
 
-// turn is what one node remembers from look to look.
+// turn decides when this node sends, and has what it remembers between polls.
 type turn struct {
 	node   string
 	period time.Duration
@@ -73,7 +74,7 @@ func (t *turn) pauseAfter(folder sight) time.Duration {
 	return t.pause()
 }
 
-// forget is for a look that has failed. The sender could probably not reach the folder either.
+// forget restarts the grace period after a failed poll, because the sender probably could not reach the folder either.
 func (t *turn) forget() { t.idleSince = time.Time{} }
 
 // succeeded returns how long after the beginning of a stored state the next one may begin, whatever the folder shows.
@@ -82,7 +83,7 @@ func (t *turn) succeeded() time.Duration {
 	return min(t.period, t.pause())
 }
 
-// failed returns how long to wait after a backup has failed. A node that knows of a better one makes room at once.
+// failed returns how long to wait after a failed backup. A node that knows of a better one backs off at once.
 func (t *turn) failed(othersAreBetter bool) time.Duration {
 	const attempts = 3
 	t.failures++

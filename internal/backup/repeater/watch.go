@@ -11,13 +11,14 @@ import (
 
 // This file decides which state of the folder counts as the backup, and how old its data are. It has no I/O and no clock.
 
-// A moment is a reading of this node's two clocks. Every time in this package is by the steady one, unless it is called a date.
+// A moment is a reading of this node's two clocks. Every time in this package is by the steady clock, unless it is
+// called a date.
 type moment struct {
-	steady time.Time     // Nobody sets this clock. It showed the date when the unit started.
-	shift  time.Duration // The date is so far ahead of it, because it has been set since.
+	steady time.Time     // A clock that is never set. It showed the date when the unit started.
+	shift  time.Duration // How far the wall clock has been set forward since.
 }
 
-// sight is what a look at the folder shows.
+// observation is the result of one poll of the destination.
 type sight struct {
 	state   int64     // The number of the state that counts, or 0.
 	newest  time.Time // That state has all that was written until then. It is zero if no state counts.
@@ -29,13 +30,14 @@ type sight struct {
 	ahead   *model.State // It is as farcopy.Status.Ahead, or nil.
 	fault   error        // What is wrong with the folder, or nil.
 
-	isBarred bool // The folder refuses this node's data for good. An attempt would only keep the cluster from the folder.
+	isBarred bool // The destination refuses this node's data for good, so an attempt would only block the other senders.
 }
 
-// watch is what one node has seen of the folder.
+// watch is what one node has seen of the destination across polls.
 //
-// The date of a state is by its sender's clock, which may be wrong, as may ours. But a state is taken between the last look that
-// does not show its backup begun and the first look that lists it. A date counts only if it lies between these two.
+// A backup is dated by its sender's clock, which may be wrong, as may ours. But the backup was taken between the last
+// poll at which it had not begun and the first poll that lists it. Its date is believed only if it lies between those
+// two.
 type watch struct {
 	folderID string
 	last     int64               // The number of the newest state at the last look.
@@ -49,7 +51,7 @@ type watch struct {
 	own kin
 }
 
-// see takes a listing that was made between began and now.
+// observe evaluates a listing that was made between began and now.
 func (w *watch) see(l *model.Listing, began time.Time, now moment) (s sight) {
 	s.isBusy, s.rule = l.IsBusy, l.Keep
 	var newest model.State
@@ -82,7 +84,7 @@ func (w *watch) see(l *model.Listing, began time.Time, now moment) (s sight) {
 		return s
 	}
 	s.sender = newest.Node
-	if l.TakesSeveral && isSameHost(s.sender, w.own.nodes[0]) { // Somebody who reads must not keep the sender from its work.
+	if l.TakesSeveral && isSameHost(s.sender, w.own.nodes[0]) { // A reader's lock must not keep the sender from sending.
 		s.isBusy = false
 	}
 	for i := range l.States {
@@ -95,7 +97,7 @@ func (w *watch) see(l *model.Listing, began time.Time, now moment) (s sight) {
 	} else if newest.Damage != "" {
 		s.isOwed, s.fault = true, fmt.Errorf("its newest backup cannot be restored: %s. Wait for the next backup, which will be intact", newest.Damage)
 	}
-	// The folder cannot tell of its files while a sender has it.
+	// A folder cannot check its files while a sender has the lease.
 	if w.isTouched = l.IsTouched || w.isTouched && l.IsBusy && isSameNewest; w.isTouched {
 		s.fault = errors.New("files of its newest backup are missing or have been changed. Wait for the next backup, which verifies them and replaces what is corrupt")
 		return s

@@ -15,7 +15,8 @@ import (
 // This file has restic check the repository, and records the damage that it finds.
 
 var (
-	// saysPackIsMissing settles a check. restic 0.14 would go on to ask for each tree in that pack for most of a minute.
+	// saysPackIsMissing is enough to fail a check. restic 0.14 would go on to retry each tree in that pack for most of
+	// a minute.
 	saysPackIsMissing = pattern.Lazy(`(?m)^pack [0-9a-f]+: does not exist`)
 	// saysNothingOfData matches the lines of a check that has found nothing but unreadable snapshot files.
 	saysNothingOfData = pattern.Lazy(`<snapshot/|load snapshot|damaged snapshot|restic repair snapshots|^The repository is damaged|repository contains errors|^\s*$`)
@@ -23,8 +24,8 @@ var (
 	saysDamage = pattern.Lazy(`invalid data returned|ciphertext verification failed|could not be loaded|not found in (the )?(repository|index)|<(data|index)/\w+>.*(no such file|does not exist)`)
 )
 
-// runCheck returns errFaulty if the index, a tree or the data that were read have an error. An unreadable snapshot file is none,
-// because no state depends on that of another.
+// runCheck returns errFaulty if the index, a tree or the data that were read have an error. An unreadable snapshot file
+// does not count, because it affects only its own backup.
 func (r *Repository) runCheck(ctx context.Context, lockPatience time.Duration, extent ...string) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -64,10 +65,10 @@ func (r *Repository) check(ctx context.Context, c *catalog, extent ...string) (e
 	return errors.Join(fmt.Errorf("%w: %w. Run '%s'", model.ErrDamaged, err, RepairCommand), r.recordDamage(ctx, c, damage))
 }
 
-// recordDamage stores a note of damage, and applies it to c. restic needs the index, a lock and room for that. Without them this
-// node keeps the note.
+// recordDamage stores a note of corruption, and applies it to c. restic needs the index, a lock and free space for
+// that. If it fails, this node keeps the note locally.
 func (r *Repository) recordDamage(ctx context.Context, c *catalog, n note, tags ...string) error {
-	// The node is first, because the command may be interrupted while restic waits for the store.
+	// The local copy comes first, because the command may be interrupted while restic waits for the store.
 	notKept := r.Memory.keepDamage(c, n)
 	notStored := r.addNote(ctx, c, n, nil, tags...)
 	if notStored == nil {
@@ -98,7 +99,7 @@ func (r *Repository) readBack(ctx context.Context, c *catalog) error {
 
 func (c *catalog) isReadBackDue() bool { return time.Since(c.Tended).Abs() >= tendPeriod }
 
-// ReadBackIfIdle does the read-back for a repository that gets no states. It is for a timer that fires each night.
+// ReadBackIfIdle does the daily verification for a repository that receives no backups. A timer calls it each night.
 func (r *Repository) ReadBackIfIdle(ctx context.Context) error {
 	c, err := r.readCatalog(ctx)
 	if err != nil {

@@ -67,7 +67,8 @@ func (r *Repository) removeStaleLocks(ctx context.Context) error {
 	return r.doOnce(ctx, &run{args: []string{"unlock"}})
 }
 
-// unlockAdvice works also if the machine of a lock is dead, and signals no process, which a plain "restic unlock" may do.
+// unlockAdvice names a command that also works if the lock's machine is dead. Unlike a plain "restic unlock", it
+// signals no process.
 const unlockAdvice = "If no restic is at work in the repository, 'restic unlock --remove-all' on any machine removes it at once"
 
 // lockedBy returns errLocked with the holder that restic has named.

@@ -10,23 +10,27 @@ import (
 	"github.com/urbd/urbd/internal/backup/model"
 )
 
-// This file does all that needs no volume.
+// This file has the operations that need no volume.
 
 const (
-	// tendPeriod is how often a part is read back and the repository is pruned. Both keep all senders out meanwhile.
+	// maintenancePeriod is how often a part of the repository is verified, and the repository is pruned. Both lock all
+	// senders out.
 	tendPeriod = 24 * time.Hour
-	// Parts is into how many parts the read-back cuts the repository.
+	// Parts is the number of parts into which the daily verification divides the repository.
 	Parts = 30
-	// orphanAge is by how much data without a note have to be older than the newest state. Younger ones may be on their way.
+	// orphanAge is how much older than the newest backup data without a note must be to be forgotten. Younger data may
+	// belong to a backup in progress.
 	orphanAge = 24 * time.Hour
-	// keptReleases is how many notes of a release outlast their states. They tell a deleted snapshot from one that has vanished.
+	// keptUnpins is how many notes that remove a pin outlast their backups. They distinguish a deleted snapshot from
+	// one that has vanished.
 	keptReleases = 32
 )
 
-// RepairCommand is what errors advise for a repository in doubt. A program with another command for that replaces the words.
+// RepairCommand is what errors advise for a corrupt repository. A program that has another command for that replaces
+// this text.
 const RepairCommand = "urbdadm backup RESOURCE --repair"
 
-// Do is folder.Do.
+// Do carries out an operation on the repository.
 func (r *Repository) Do(ctx context.Context, o model.Order) (out model.Outcome, _ error) {
 	c, err := r.readCatalog(ctx)
 	if isNew := errors.Is(err, errMissing) || err == nil && c.isNew(); isNew && o.Task == model.Create {
@@ -84,7 +88,7 @@ func (r *Repository) setRule(ctx context.Context, c *catalog, k *model.Keep) err
 	return r.addNote(ctx, c, note{Settings: &next}, nil)
 }
 
-// hold looks again after its note, because the state may have been forgotten meanwhile.
+// pin stores a pin, and then lists the repository again, because the backup may have been forgotten meanwhile.
 func (r *Repository) hold(ctx context.Context, c *catalog, s *state, holder string) error {
 	if err := r.addNote(ctx, c, note{Data: s.key, Hold: holder}, nil); err != nil {
 		return err
@@ -102,9 +106,9 @@ func (r *Repository) hold(ctx context.Context, c *catalog, s *state, holder stri
 	return nil
 }
 
-// tend forgets what nobody needs. Once in each tendPeriod it reads a part back and frees room, and with frees it only frees room.
-// Nothing is removed from a repository that is in doubt, and nothing is pruned without a check just before, because restic's
-// pruning can lose data if the index names packs that are gone.
+// maintain forgets the backups that are no longer needed. Once in each maintenancePeriod it also verifies a part and
+// prunes, and with frees it prunes at once. Nothing is removed from a repository that needs a repair. Nothing is pruned
+// without a check just before, because restic's pruning can lose data if the index refers to packs that are gone.
 func (r *Repository) tend(ctx context.Context, c *catalog, frees bool) (err error) {
 	if c.damage != "" {
 		return fmt.Errorf("nothing is removed while the repository needs a repair: %s. Run '%s'", c.damage, RepairCommand)
@@ -124,8 +128,8 @@ func (r *Repository) tend(ctx context.Context, c *catalog, frees bool) (err erro
 	if err := c.unreadableError(); err != nil {
 		return err
 	}
-	// Other senders learn from new settings that a pruning may have run beside them. readBack has stored such. A store that is
-	// too full for them has to be pruned all the same.
+	// New settings tell other senders that a pruning may have overlapped them. readBack has stored such settings
+	// already. A store that is too full for them has to be pruned all the same.
 	if frees {
 		if err := r.addNote(ctx, c, note{Settings: new(c.settings)}, nil); errors.Is(err, errLocked) {
 			return err
@@ -202,7 +206,8 @@ func (c *catalog) unneeded() (ids []string) {
 		if n.IsMended { // It goes only after the damage that it ends.
 			isNeeded = slices.ContainsFunc(c.notes[:i], func(earlier note) bool { return earlier.Damage != "" })
 		}
-		// The memory of a node that looks later needs these, which 0.6 has not written for that purpose.
+		// The inventory of a node that lists the repository later needs these notes. Those that 0.6 has written were
+		// not meant for that.
 		switch {
 		case !n.of.hasOwnHost():
 		case n.IsMended && !hasRepair:

@@ -18,12 +18,12 @@ import (
 	"github.com/urbd/urbd/internal/stored"
 )
 
-// This file has what a machine remembers of a repository, because the repository cannot be relied on to say it: damage that
-// could not be recorded there, and which states should be there.
+// This file has what a machine records locally about a repository, because the repository cannot be relied on for it:
+// corruption that could not be recorded there, and which backups should exist.
 
-// Memory says where a machine keeps that. The zero value keeps nothing.
+// Memory says where a machine keeps those records. The zero value keeps nothing.
 type Memory struct {
-	VarLib string // It is the root of package kept.
+	VarLib string // The root of the node's state files.
 	Place  string // The repository, as the user names it.
 
 	Resource string // The resource of this node that stores there, or "". Only such a repository has an inventory.
@@ -32,11 +32,11 @@ type Memory struct {
 	HasNodeKeys bool // The repository is opened with the keys that this node keeps, and not with others from the command line.
 }
 
-// A keptDamage is a note of damage that the repository has not taken.
+// A keptDamage is a note of corruption that could not be stored in the repository.
 type keptDamage struct {
 	Data       string `json:"data,omitempty"`
 	Damage     string `json:"damage"`
-	RepairTurn int64  `json:"repair-turn"` // That of the catalog. A repair from any machine changes it, and so ends the record.
+	RepairTurn int64  `json:"repair-turn"` // The catalog's value. A repair from any machine changes that, which voids this record.
 }
 
 var damageFile = stored.Kind{Next: "Run '" + RepairCommand + "'"}
@@ -75,12 +75,13 @@ func (m Memory) recallDamage(c *catalog) {
 	}
 }
 
-// isRepairedSince does not compare by size, because turns are used again when the newest notes are lost.
+// isRepairedSince compares for inequality and not for order, because sequence numbers are reused when the newest notes
+// are lost.
 func (c *catalog) isRepairedSince(repairTurn int64) bool {
 	return c.repairTurn != 0 && c.repairTurn != repairTurn
 }
 
-// An inventory has the states of a repository that the node has seen, and that nobody has given up.
+// An inventory lists the backups that this node has seen in a repository, and that should still be there.
 type inventory struct {
 	farcopy.Findings
 	ID         string            `json:"id"`
@@ -114,8 +115,9 @@ func (s rememberedState) String() string {
 	return full.Name()
 }
 
-// after returns the inventory that follows from a new catalog. Any node may forget states, so a state has vanished only if it is
-// gone although it is held, or although the rule keeps it. It stays in the inventory until that ends, or until a repair.
+// after returns the inventory that follows from a new catalog. Any node may prune, so a missing backup counts as
+// vanished only if it is pinned, or if the retention policy keeps it. It stays in the inventory until that ends, or
+// until a repair.
 func (old inventory) after(c *catalog) inventory {
 	next := inventory{ID: c.ID, Keep: c.Keep, RepairTurn: c.repairTurn, Changed: old.Changed}
 	if c.ID == "" && old.ID != "" { // The settings have vanished too.
@@ -155,7 +157,7 @@ func (old inventory) after(c *catalog) inventory {
 	return next
 }
 
-// unreleased returns the holds of a state that no note has ended.
+// remainingPins returns the pins of a backup that no note has removed.
 func (c *catalog) unreleased(s rememberedState) []string {
 	holds := slices.Clone(s.Holds)
 	for _, n := range c.notes {
@@ -166,8 +168,8 @@ func (c *catalog) unreleased(s rememberedState) []string {
 	return slices.Concat(holds)
 }
 
-// takeInventory compares a catalog with the inventory, and sets c.vanished. c is nil if there is no repository. Its listing has
-// begun at a time.
+// takeInventory compares a catalog with the inventory, and sets c.vanished. c is nil if there is no repository. began
+// is when the listing of c began.
 func (m Memory) takeInventory(c *catalog, began time.Time) {
 	if c == nil && !m.IsHome {
 		return
@@ -205,7 +207,7 @@ func (m Memory) noteOpenError(err error) {
 	})
 }
 
-// noteDoubt lets health know at once of damage that was added to c.
+// noteCorruption records the corruption in c at once, for health.
 func (m Memory) noteDoubt(c *catalog) {
 	m.update(func(i inventory) inventory {
 		i.Doubt = c.damage
@@ -247,5 +249,5 @@ func (m Memory) update(change func(inventory) inventory) {
 	_ = farcopy.InventoryKind.Write(path, file)
 }
 
-// Touch records that a look at the repository has begun, so that one which fails is not repeated at once.
+// Touch records that a listing of the repository has begun, so that one which fails is not repeated at once.
 func (m Memory) Touch() { m.update(func(i inventory) inventory { return i }) }

@@ -19,7 +19,7 @@ import (
 	"github.com/urbd/urbd/internal/stored"
 )
 
-// This file reads and writes the notes, which take the place of a folder's catalog.
+// This file reads and writes the notes, which are to a repository what the catalog file is to a folder.
 
 // These are the tags of our snapshots. All have ownTag, and either dataTag or noteTag with a value.
 const (
@@ -39,7 +39,8 @@ const (
 
 var noteKind = stored.Kind{Next: "Remove that snapshot with 'restic forget'"}
 
-// A note is the tag of a small snapshot. So one run of restic reads all notes, and needs no index for that.
+// A note is a metadata record that is stored as the tag of a small snapshot. So one run of restic reads all notes, and
+// needs no index for that.
 type note struct {
 	Turn int64 `json:"turn"` // It orders the notes, whatever the clocks say.
 
@@ -49,20 +50,20 @@ type note struct {
 	// Data is the key of the snapshot that the rest is about.
 	Data    string       `json:"data,omitempty"`
 	Tree    string       `json:"tree,omitempty"`    // With State. A snapshot that somebody has rewritten has another tree.
-	State   *model.State `json:"state,omitempty"`   // The data are this state. The note's file has their table.
-	Hold    string       `json:"hold,omitempty"`    // This holder needs the state.
-	Release []string     `json:"release,omitempty"` // These holders no longer do.
-	Damage  string       `json:"damage,omitempty"`  // A read has failed. States share their data, so all are in doubt.
+	State   *model.State `json:"state,omitempty"`   // The data form this backup. The note's file has their table.
+	Hold    string       `json:"hold,omitempty"`    // This holder pins the backup.
+	Release []string     `json:"release,omitempty"` // These holders remove their pins.
+	Damage  string       `json:"damage,omitempty"`  // A read has failed. Backups share their data, so all are suspect.
 
 	of snapshot
 }
 
 type settings struct {
-	ID      string     `json:"id"` // It is as that of a folder.
+	ID      string     `json:"id"` // It identifies the repository.
 	Keep    model.Keep `json:"keep"`
-	Tended  time.Time  `json:"tended"`           // When a part was last read back, and the repository pruned.
-	Part    int        `json:"part"`             // So many parts have been read back.
-	Checked time.Time  `json:"checked,omitzero"` // When the last part was last read back.
+	Tended  time.Time  `json:"tended"`           // When a part was last verified, and the repository pruned.
+	Part    int        `json:"part"`             // The number of parts that have been verified so far.
+	Checked time.Time  `json:"checked,omitzero"` // When a verification of all parts last completed.
 }
 
 // snapshot is what restic lists of one.
@@ -91,23 +92,23 @@ type state struct {
 	key        string
 	data, note snapshot
 
-	// isLost says that the snapshot of the data is unreadable, or no longer as it was noted, as after "restic repair snapshots".
-	// That puts no other state in doubt.
+	// isLost means that the snapshot of the data is unreadable, or differs from what the note says, as after "restic
+	// repair snapshots". That does not affect other backups.
 	isLost     bool
 	isVerified bool // All of the state has been read since the last damage was found.
 }
 
-// A catalog is what the snapshots of a repository say together.
+// A catalog is the result of applying all notes of a repository in order.
 type catalog struct {
 	settings
 	settingsTurn int64 // That of their note.
 
 	snapshots  []snapshot
 	unreadable []string // The IDs of the snapshots that the store has, and that restic cannot load.
-	notes      []note   // They are sorted by their turns.
+	notes      []note   // They are sorted by their sequence numbers.
 	states     []state  // The oldest is first.
-	damage     string   // It is empty unless the repository is in doubt.
-	repairTurn int64    // The turn of the last note with IsMended.
+	damage     string   // It is empty unless the repository needs a repair.
+	repairTurn int64    // The sequence number of the last note with IsRepaired.
 
 	vanished []string // These states should be there by this node's inventory, and are not.
 }
@@ -158,8 +159,9 @@ func compareStates(a, b *model.State) int {
 	return cmp.Or(cmp.Compare(a.Number, b.Number), a.Time.Compare(b.Time))
 }
 
-// recoverSettings takes the settings from the copy that a state has, if their own note is lost. The states of 0.6 have no copy.
-// The rule is then the widest one, because the default rule could remove states that the lost rule has kept.
+// recoverSettings takes the settings from the copy that a backup has, if their own note is lost. The backups of 0.6
+// have no copy. The retention policy then becomes the widest one, because the default could remove backups that the
+// lost policy has kept.
 func (c *catalog) recoverSettings() {
 	for _, s := range c.states {
 		spare, err := decodeNote(s.note, s.note.tag(settingsTag))
@@ -248,7 +250,8 @@ func (c *catalog) applyVerdict(n note) {
 	}
 }
 
-// addState passes over a note without data, as an interrupted forget leaves one, unless the data may be in an unreadable snapshot.
+// addBackup adds the backup that a note commits. It skips a note without data, which an interrupted forget leaves
+// behind, unless the data may be in an unreadable snapshot.
 func (c *catalog) addState(n note) {
 	s := state{State: *n.State, key: n.Data, note: n.of}
 	original := slices.IndexFunc(c.snapshots, func(d snapshot) bool { return d.Tree == n.Tree && d.tag(dataTag) == n.Data })
@@ -354,7 +357,7 @@ func contentOf(text []byte) func(io.Writer) error {
 	}
 }
 
-// copyNote stores a note once more, with the same turn. To apply a note twice changes nothing.
+// copyNote stores a note once more, with the same sequence number. Applying a note twice changes nothing.
 func (r *Repository) copyNote(ctx context.Context, c *catalog, n note) error {
 	file := contentOf([]byte("A copy of " + n.of.ID + "\n")) // It shares no blob with the original, and nothing reads it.
 	if n.State != nil {

@@ -7,17 +7,17 @@ import (
 	"time"
 )
 
-// This file has the sender whose restic has lost its lock. That happens when a machine stands still for half an hour, or when its
-// clock is wrong by as much. A pruning then removes packs that the paused restic has written or relies on, and that restic goes
-// on to store an index and a snapshot which name them.
+// This file handles a sender whose restic has lost its lock. That happens when a machine is paused for half an hour, or
+// when its clock is wrong by as much. A pruning then removes packs that the paused restic has written or relies on, and
+// that restic goes on to store an index and a snapshot which refer to them.
 
 // lockLifetime is the age from which restic takes a lock for stale.
 const lockLifetime = 30 * time.Minute
 
-// A moment is a time at which the repository was known not to have been pruned beside a Writer.
+// A checkpoint is a time up to which no pruning is known to have overlapped a Writer.
 type moment struct {
 	time time.Time
-	turn int64 // That of the settings.
+	turn int64 // The sequence number of the settings.
 }
 
 func momentOf(c *catalog) moment { return moment{time.Now(), c.settingsTurn} }
@@ -27,7 +27,8 @@ func (m moment) isLongAgo() bool {
 	return max(time.Since(m.time), time.Since(m.time.Round(0)).Abs()) > lockLifetime-5*time.Minute
 }
 
-// mayBePrunedSince goes by the settings, which urbd stores again before each pruning, and by the time for those of other programs.
+// mayBePrunedSince detects urbd's prunings by the settings, which urbd stores again before each one, and allows for
+// those of other programs once the lock may be stale.
 func (c *catalog) mayBePrunedSince(m moment) bool { return c.settingsTurn != m.turn || m.isLongAgo() }
 
 // checkUnpruned has restic check the repository if a pruning may have run beside w. If that has lost anything, all that w has stored

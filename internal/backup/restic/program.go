@@ -28,7 +28,7 @@ import (
 
 // This file runs restic, and tells its failures apart.
 
-// A Repository is where restic stores, with all that it needs to get in.
+// A Repository is the location of a restic repository, with its credentials.
 type Repository struct {
 	Location string // As restic's --repo takes it.
 	Password string
@@ -42,7 +42,7 @@ type Repository struct {
 	// timeout kills them with restic, which has no lock to give up.
 	IsUnattended bool
 
-	timeout time.Duration // If it is not zero, it replaces patience. Only tests set it.
+	timeout time.Duration // If not zero, it replaces idleTimeout. Only tests set it.
 }
 
 // These are the failures of restic that its callers tell apart.
@@ -72,11 +72,13 @@ var (
 	saysFaulty   = pattern.Lazy(`repository contains errors|LoadIndex returned errors`)
 )
 
-// The patience of a run is for how long restic may neither read nor write. It tries a store that is away again and again, and
-// newer releases for a quarter of an hour. A listing comes first in every command, and has less patience.
+// A run of restic times out when it has neither read nor written for idleTimeout. restic itself keeps retrying an
+// unreachable store, newer releases for a quarter of an hour. A listing comes first in every command, and has the
+// shorter listTimeout.
 const firstPatience, patience = 45 * time.Second, 150 * time.Second
 
-// backupPatience is for the few seconds in which another sender forgets. All that a backup has read would be read again.
+// backupLockTimeout covers the few seconds for which another sender's "restic forget" locks the repository. Failing at
+// once would waste all that the backup has read.
 const backupPatience = 30 * time.Second
 
 // A run is one start of restic.
@@ -87,11 +89,11 @@ type run struct {
 	dir      *os.File  // If it is not nil, it is the working folder, which need not be mounted anywhere.
 	patience time.Duration
 
-	// isIdle is nil unless the run is a server, which takes no signal from the terminal. The patience of a server runs only while
-	// isIdle returns false.
+	// isIdle is nil unless the run is a server, which takes no signal from the terminal. A server's timeout runs only
+	// while isIdle returns false.
 	isIdle func() bool
 
-	lockPatience time.Duration // For so long is it tried again while a lock is in the way.
+	lockPatience time.Duration // How long the run is retried while the repository is locked.
 
 	said lastLines
 }
@@ -133,7 +135,7 @@ func (l *lastLines) all() string {
 	return text.String()
 }
 
-// gist returns the first and the last words, without the stack that restic may print.
+// summary returns the first line and the last two, without the stack trace that restic may print.
 func (l *lastLines) gist() string {
 	var lines []string
 	for line := range strings.Lines(l.all()) {
@@ -150,7 +152,8 @@ func (l *lastLines) gist() string {
 	return strings.Join(lines, "; ")
 }
 
-// environment leaves out all else of ours, so that a command and a unit reach the store in the same way.
+// environment returns restic's environment. It passes on only a few of our variables, so that a command and a unit
+// reach the store in the same way.
 func (r *Repository) environment() (env []string) {
 	for _, name := range []string{"PATH", "HOME", "TMPDIR", "XDG_CACHE_HOME", "SSH_AUTH_SOCK"} {
 		if value, isSet := os.LookupEnv(name); isSet {
@@ -227,7 +230,8 @@ func (r *Repository) doOnce(ctx context.Context, c *run) error {
 	args := append(slices.Clone(c.args), "--no-cache")
 	restic := exec.CommandContext(ctx, path, args...)
 	if c.dir != nil {
-		// A folder that this process serves must not be entered between fork and exec, because Go may stand still meanwhile.
+		// The child must not enter a FUSE mount of this process between fork and exec, because the Go runtime may be
+		// unable to serve it then.
 		restic = exec.CommandContext(ctx, "/bin/sh", slices.Concat([]string{"-c", `cd /proc/self/fd/3 && exec "$0" "$@"`, path}, args)...)
 		restic.ExtraFiles = []*os.File{c.dir}
 	}
@@ -258,7 +262,7 @@ func (r *Repository) doOnce(ctx context.Context, c *run) error {
 	return cmp.Or(context.Cause(ctx), c.explain(err))
 }
 
-// watch ends a restic that makes no progress. Its messages about further attempts are too short to count.
+// watch cancels a restic that makes no progress. Its messages about retries are too short to count as progress.
 func (r *Repository) watch(ctx context.Context, pid int, c *run, limit time.Duration, cancel context.CancelCauseFunc) {
 	const enough = 64 << 10
 	moved, since := int64(0), time.Now()

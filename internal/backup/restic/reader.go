@@ -301,13 +301,14 @@ func (r *Reader) Differences(ctx context.Context, volume int, present io.ReaderA
 		known = t.volume(volume)
 	}
 	buffer := view.Buffer(mib)
-	// read hands a piece of present on in parts. One that cannot be read is reported as a whole, and needs no further look.
+	// read passes a piece of present to take, in parts. A piece that cannot be read is reported as different as a
+	// whole.
 	read := func(index int64, take func(at int64, part []byte)) (isRead bool) {
 		offset, length := p.place(index)
 		progress(offset, p.Size)
 		for at := int64(0); at < length; at += mib {
 			part := buffer[:min(mib, length-at)]
-			if n, _ := present.ReadAt(part, offset+at); n < len(part) { // The write may mend that, or says what is wrong.
+			if n, _ := present.ReadAt(part, offset+at); n < len(part) { // The write may repair the sector, or else reports the error.
 				found(block.Run{First: offset / block.Size, Count: block.Count(length)})
 				return false
 			}

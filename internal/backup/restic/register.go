@@ -9,8 +9,8 @@ import (
 	"github.com/urbd/urbd/internal/backup/model"
 )
 
-// This file is for a location that has many repositories. restic can neither list them nor remove one. So one more repository,
-// the register, has their names, and a repository that nobody needs is emptied.
+// This file is for a location that has many repositories. restic can neither list nor delete repositories. So one more
+// repository, the register, has their names, and a repository that is no longer needed is emptied.
 
 // entryTag, with a name as its value, marks the snapshot that is an entry of a register.
 const entryTag = "urbd-entry="

@@ -15,8 +15,8 @@ import (
 
 // This file is "urbdadm backup --repair". It removes no state, because a damaged file may still be replaced from a copy.
 
-// repair rebuilds a damaged index, and ends the doubt if the whole repository can be read then. Otherwise it finds out which
-// states are lost.
+// repair rebuilds a corrupt index, and clears the record of corruption if the whole repository can be read then.
+// Otherwise it finds out which backups are lost.
 func (r *Repository) repair(ctx context.Context, c *catalog) error {
 	if err := r.repairIndex(ctx, c); err != nil {
 		return err
@@ -39,7 +39,7 @@ func (r *Repository) repair(ctx context.Context, c *catalog) error {
 			return err
 		}
 	}
-	// The note is stored also without a doubt, because it ends what other nodes keep in their own memory.
+	// The note is stored even if no corruption is recorded here, because it voids the local records of other nodes.
 	if err := r.addNote(ctx, c, note{IsMended: true}, nil); err != nil {
 		return err
 	}
@@ -71,8 +71,9 @@ func (r *Repository) repairIndex(ctx context.Context, c *catalog) error {
 	return nil
 }
 
-// salvage is for a repository that fails its check with a good index. It returns nil if no state needs what is damaged, and that
-// could be removed. Until then the doubt stays, because restic would build a new state on the damaged blobs.
+// salvage handles a repository that fails its check although its index is good. It returns nil if no backup needs the
+// corrupt data, and they could be removed. Until then the repository refuses backups, because restic would build them
+// on the corrupt blobs.
 func (r *Repository) salvage(ctx context.Context, c *catalog, found error) error {
 	var keys, names []string
 	isIntact := map[[sha256.Size]byte]bool{}
@@ -114,7 +115,8 @@ func (r *Repository) removeUnusedDamage(ctx context.Context, c *catalog) error {
 		return err
 	}
 	ids := c.idsOf(func(s snapshot) bool { return s.tag(dataTag) != "" && c.state(s.tag(dataTag)) == nil })
-	// The file of a note that is no state's may be what is damaged. The note of damage that was stored just now keeps the doubt.
+	// The corrupt file may be that of a note which commits no backup. The note of corruption that was just stored stays
+	// in force.
 	unneeded := c.unneeded()
 	for _, n := range c.notes {
 		if n.of.ID == "" || n.State != nil && c.state(n.Data) != nil {

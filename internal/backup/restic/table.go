@@ -55,7 +55,7 @@ type pieces struct {
 
 func (p *pieces) count() int64 { return (p.Size + p.PieceSize - 1) / p.PieceSize }
 
-// place returns the bytes of the volume that a piece has.
+// byteRange returns the part of the volume that a piece covers.
 func (p *pieces) place(index int64) (offset, length int64) {
 	return index * p.PieceSize, min(p.PieceSize, p.Size-index*p.PieceSize)
 }

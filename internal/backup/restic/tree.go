@@ -131,7 +131,7 @@ func (t *tree) positionOf(parent node, name string) int64 {
 	}
 }
 
-// forEver is for how long the kernel may keep what it has been told.
+// cacheTimeout is how long the kernel may cache entries and attributes, which never change.
 const forEver = 365 * 24 * time.Hour
 
 func (t *tree) Lookup(_ <-chan struct{}, in *fuse.InHeader, name string, out *fuse.EntryOut) fuse.Status {

@@ -19,11 +19,12 @@ import (
 	"github.com/urbd/urbd/internal/view"
 )
 
-// ErrDoubted says that the disks differ in a piece, and that this node's copy is not the one which the repository has.
+// ErrDisputed means that the disks differ in a piece, and that this node's copy is not the one which the repository
+// has.
 var ErrDoubted = errors.New("a scrub has found that the disks differ")
 
-// A Writer adds one state. Its methods are those of folder.Writer, except that Store takes a whole view. It keeps no other
-// Writer out, so the state has to follow the newest one again when it is committed.
+// A Writer adds one backup. Its methods are those of folder.Writer, except that Store takes a whole view. It does not
+// exclude other Writers, so Commit checks again that the backup may follow the newest one.
 type Writer struct {
 	repository *Repository
 	catalog    *catalog
@@ -35,11 +36,12 @@ type Writer struct {
 	data   snapshot // It has the data of table.
 	key    string   // It is empty until a pass is stored.
 
-	since moment   // All that the Writer has stored before then is known to be there.
+	since moment   // All that the Writer has stored before this checkpoint is known to be there.
 	keys  []string // Those of all passes that have begun.
 }
 
-// OpenWriter is folder.OpenWriter. It makes the repository if known is empty.
+// OpenWriter opens the repository for a new backup. known is the ID that it had at the last backup. If that is empty, a
+// missing repository is created.
 func (r *Repository) OpenWriter(ctx context.Context, known string) (*Writer, error) {
 	c, err := r.readCatalog(ctx)
 	switch {
@@ -96,7 +98,8 @@ func (w *Writer) Begin(ctx context.Context, q model.Request, _ model.Progress) (
 	if w.request = q; c.damage != "" && !q.Force {
 		return fmt.Errorf("%w: %s. A new backup would share the damaged data. Run '%s'", model.ErrDamaged, c.damage, RepairCommand)
 	}
-	// The catalog is from before the view. So a state that others overtake does not pass for newer than theirs.
+	// The catalog was read before the view was opened. So a backup that others overtake does not get a higher number
+	// than theirs.
 	if w.number = 1; c.newest() != nil {
 		w.number += c.newest().Number
 	}
@@ -159,7 +162,7 @@ func (w *Writer) Store(ctx context.Context, from view.Source, progress model.Pro
 func (w *Writer) store(ctx context.Context, from view.Source, progress model.Progress) (read int64, _ error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	// No version comes back, whatever the clock says, because its fraction of a second is random.
+	// The random fraction of a second keeps a version from recurring, whatever the clock says.
 	version := max(from.Info().Time.Unix(), 1)*int64(time.Second) + mathrand.Int64N(int64(time.Second))
 	p := &pass{from: from, before: w.before, version: version, progress: progress, fail: cancel, digests: map[*pieces][][sha256.Size]byte{}}
 	next := &table{Attachments: w.request.Attachments}
@@ -278,7 +281,8 @@ func isZero(data []byte) bool {
 	return true
 }
 
-// load is that of the tree. A failure ends restic, which would go on without the piece.
+// load reads a piece from the view, for the tree. A failure cancels restic, which would otherwise go on without the
+// piece.
 func (p *pass) load(volume *pieces, index int64, buffer []byte) (data []byte, err error) {
 	defer func() {
 		if err != nil {
@@ -375,8 +379,9 @@ func (w *Writer) Commit(ctx context.Context) (model.State, error) {
 	return s, nil
 }
 
-// Prune tends the repository. That may fail, as in a store that only appends, and the backup is good all the same. A state that
-// somebody waits for removes nothing. It does the daily read-back, because the repository may never get any other kind of state.
+// Prune maintains the repository. That may fail, as in an append-only store, without harm to the backup. An urgent
+// backup removes nothing, but does the daily verification, because the repository may never receive any other kind of
+// backup.
 func (w *Writer) Prune(ctx context.Context, _ model.Progress) (p model.Pruned, _ error) {
 	r, c := w.repository, w.catalog
 	err := r.protectNotes(ctx, c)
@@ -403,5 +408,5 @@ func (w *Writer) Prune(ctx context.Context, _ model.Progress) (p model.Pruned, _
 	return p, nil
 }
 
-// Close has nothing to give up.
+// Close does nothing, because a Writer has no lock of its own.
 func (w *Writer) Close() error { return nil }

@@ -15,7 +15,7 @@ import (
 
 // This file restores only the blocks of a volume that differ from the state.
 
-// A readableTarget tells what it has, until the first write.
+// A readableTarget can be read until the first write.
 type readableTarget interface {
 	Target
 	io.ReaderAt
@@ -94,7 +94,8 @@ func (d *differences) check(ctx context.Context, progress model.Progress) error 
 	return nil
 }
 
-// requests cuts the differences into lists that are long enough for a round trip not to count, and short enough to show progress.
+// requests cuts the differences into lists that are long enough to amortize a round trip, and short enough to show
+// progress.
 func (d *differences) requests() iter.Seq[[]block.Run] {
 	const mostBlocks = 1 << 30 / block.Size
 	return func(yield func([]block.Run) bool) {

@@ -12,7 +12,7 @@ import (
 	"github.com/urbd/urbd/internal/view"
 )
 
-// headSize covers the places where file systems, volume managers and partition tables have their signatures.
+// headSize covers the signatures of file systems, volume managers and partition tables.
 const headSize = 1 << 20
 
 // A disk is written in place. What lies behind the volume's end stays as it is.

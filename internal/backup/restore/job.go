@@ -18,33 +18,33 @@ import (
 	"github.com/urbd/urbd/internal/cli/terminal"
 )
 
-// A Destination is a resource, a disk or a file, together with the memory of a restore to it that has not ended.
+// A Target is a resource, a disk or a file, together with the record of an unfinished restore to it.
 type Destination interface {
-	// Last returns that memory.
+	// Last returns that record.
 	Last() control.Restore
-	// Remember replaces it, and returns when that is stable.
+	// Remember replaces the record, and returns when that is durable.
 	Remember(context.Context, control.Restore) error
-	// Open returns a target for each volume, and changes nothing.
+	// Open returns a VolumeTarget for each volume, and changes nothing.
 	Open(context.Context, []model.Volume) ([]Target, error)
-	// IsInPlace reports whether the first write destroys what the destination had.
+	// IsInPlace reports whether the first write destroys the target's old content.
 	IsInPlace() bool
 }
 
 // A Job is one run of a restore. Its steps are Choose, Open and Write, and Close follows in any case.
 type Job struct {
 	Place  backup.Place
-	Word   string // It names the state. Without it, the job takes that of an unfinished restore, or else the newest.
+	Word   string // It selects the backup. If empty, the job takes that of an unfinished restore, or else the newest.
 	Volume *int   // If it is not nil, only this volume is restored.
 
 	To     Destination
-	Name   string // That of the destination, for messages.
+	Name   string // The target's name, for messages.
 	Node   string // The name of this machine.
-	Holder string // The folder holds the state under this name until the end. Without it, nothing is written into the folder.
+	Holder string // The backup is pinned under this name until the end. If empty, nothing is written to the destination.
 
 	IsChecked bool // The caller has just checked the state.
-	IsFull    bool // Every block is written, and none of the destination is read.
-	// Undo, unless it is empty, names a state that has been taken of a Resource since Open. Write overwrites nothing that this state
-	// cannot bring back.
+	IsFull    bool // Every block is written, and the target is not read.
+	// Undo, unless it is empty, names a backup of the Resource that was made after Open. Write overwrites nothing that
+	// this backup cannot bring back.
 	Undo string
 
 	Progress func(step string, done, total int64)
@@ -54,16 +54,17 @@ type Job struct {
 	State   model.State
 	Volumes []model.Volume
 
-	// Write has written or zeroed so many bytes. Holes has those that it has zeroed without a comparison, and Written the others.
+	// The bytes that Write has stored. Holes counts those that it has zeroed without a comparison, and Written the
+	// others.
 	Written, Holes int64
 
-	isHeld      bool // Keep has held the state, and Write has not taken that hold over.
+	isHeld      bool // PinEarly has pinned the backup, and Write has not taken that pin over.
 	from        backup.Reader
 	targets     []Target
 	differences []*differences // There is one for each target, unless every block is written.
 }
 
-// Choose opens the state, unless the destination is known to be unable to remember the restore.
+// Choose opens the backup, unless the target is known to be unable to record the restore.
 func (j *Job) Choose(ctx context.Context) (err error) {
 	if r, isResource := j.To.(*Resource); isResource {
 		if err := r.checkFolders(ctx); err != nil {
@@ -108,7 +109,7 @@ func (j *Job) leftOf(last control.Restore) []int {
 	})
 }
 
-// What names what the job writes.
+// What describes what the job restores, for messages.
 func (j *Job) What() string {
 	text := fmt.Sprintf("the backup %s of %s", j.State.Name(), j.State.Resource)
 	if len(j.Volumes) < len(j.State.Volumes) {
@@ -117,8 +118,9 @@ func (j *Job) What() string {
 	return text
 }
 
-// Keep holds the state before Write does, for a caller that takes long to get there. A folder needs no such hold, because it
-// prunes no state that is open, and neither does a snapshot. Close ends the hold, unless Write has been called.
+// PinEarly pins the backup before Write does, for a caller that takes long to get there. A folder needs no such pin,
+// because it prunes no backup that is open, and neither does a snapshot. Close removes the pin, unless Write has been
+// called.
 func (j *Job) Keep(ctx context.Context) error {
 	last := j.To.Last()
 	isHeldByLast := last.IsUnfinished() && last.State == j.State.Name()
@@ -130,13 +132,13 @@ func (j *Job) Keep(ctx context.Context) error {
 	return err
 }
 
-// Open opens the destination.
+// Open opens the target.
 func (j *Job) Open(ctx context.Context) (err error) {
 	j.targets, err = j.To.Open(ctx, j.Volumes)
 	return err
 }
 
-// Close lets the state and the destination go.
+// Close closes the backup and the target.
 func (j *Job) Close() {
 	closeAll(j.targets)
 	if j.from != nil {
@@ -172,14 +174,14 @@ func (j *Job) Announce(ctx context.Context) error {
 	return j.To.Remember(ctx, j.beginning(j.To.Last()))
 }
 
-// Write holds the state, checks it before anything is overwritten in place, and writes it.
+// Write pins the backup, verifies it before anything is overwritten in place, and writes it.
 func (j *Job) Write(ctx context.Context) error {
 	defer debug.SetGCPercent(debug.SetGCPercent(25)) // As in a backup, nearly all memory is buffers without pointers.
 	if err := j.checkUndo(ctx); err != nil {
 		return fmt.Errorf("%w. Nothing was changed", err)
 	}
 	before := j.To.Last()
-	if before.IsUnfinished() && before.State == j.State.Name() && before.LeavesFolder { // This job finishes a new start.
+	if before.IsUnfinished() && before.State == j.State.Name() && before.LeavesFolder { // This job finishes an "init --from".
 		j.Holder = ""
 	}
 	begun := j.beginning(before)
@@ -230,7 +232,7 @@ func (j *Job) writeVolume(ctx context.Context, i int, progress model.Progress) e
 	return err
 }
 
-// begin has the restore remembered, and checks all that is going to be written.
+// begin records the restore, and verifies all that is going to be written.
 func (j *Job) begin(ctx context.Context, begun control.Restore) error {
 	if !j.mayLeaveOut(ctx) {
 		if err := j.check(ctx); err != nil {
@@ -266,8 +268,8 @@ func (j *Job) compare(ctx context.Context, base string) error {
 	return nil
 }
 
-// checkUndo reads the blocks of Undo that are going to be overwritten. Most of them have been stored by earlier backups, and the
-// destination may have the last good copy.
+// checkUndo verifies the blocks of Undo that are going to be overwritten. Most of them were stored by earlier backups,
+// and the target may have the last good copy.
 func (j *Job) checkUndo(ctx context.Context) error {
 	if j.Undo == "" {
 		return nil
@@ -299,7 +301,7 @@ func (j *Job) checkUndo(ctx context.Context) error {
 	return nil
 }
 
-// mayLeaveOut reports whether the blocks that the destination has already need not be written.
+// mayLeaveOut reports whether the blocks that the target already has can be skipped.
 func (j *Job) mayLeaveOut(ctx context.Context) bool {
 	r, isResource := j.To.(*Resource)
 	if !isResource || j.IsFull {
@@ -344,12 +346,12 @@ func (j *Job) withdraw(ctx context.Context, before, begun control.Restore, why e
 	return fmt.Errorf("%w. Nothing was changed", why)
 }
 
-// tidying returns a context for what follows the work, also after an interrupt.
+// cleanupContext returns a context for the cleanup, which also runs after an interrupt.
 func tidying(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.WithoutCancel(ctx), 2*time.Minute)
 }
 
-// hold returns the holder of the state, or "". A folder that cannot be written must not stop a restore.
+// pin pins the backup and returns the holder, or "" if that fails. A read-only destination must not stop a restore.
 func (j *Job) hold(ctx context.Context, before control.Restore) string {
 	if j.Holder == "" || j.isHeld {
 		j.isHeld = false
@@ -366,7 +368,8 @@ func (j *Job) hold(ctx context.Context, before control.Restore) string {
 	return holder
 }
 
-// release ends the hold of this restore, that of the one which it has replaced, and those that interrupted checks have left.
+// unpin removes the pin of this restore, that of the restore which it has replaced, and those that interrupted checks
+// have left.
 func (j *Job) release(ctx context.Context, ended, replaced control.Restore) {
 	if j.Holder == "" {
 		return
@@ -388,7 +391,7 @@ func (j *Job) release(ctx context.Context, ended, replaced control.Restore) {
 	}
 }
 
-// releaseElsewhere ends a hold in the folder that the record names.
+// unpinElsewhere removes a pin at the destination that the record names.
 func (j *Job) releaseElsewhere(ctx context.Context, r control.Restore) {
 	if r.Holder == "" {
 		return
@@ -406,7 +409,8 @@ func (j *Job) releaseElsewhere(ctx context.Context, r control.Restore) {
 	}
 }
 
-// GiveUp has the destination count as whole, as it is. It needs neither Place nor Choose.
+// GiveUp deletes the record of an unfinished restore, so that the target counts as consistent. It needs neither
+// Destination nor Choose.
 func (j *Job) GiveUp(ctx context.Context) error {
 	last := j.To.Last()
 	if err := j.To.Remember(ctx, control.Restore{}); err != nil {
@@ -416,7 +420,7 @@ func (j *Job) GiveUp(ctx context.Context) error {
 	return nil
 }
 
-// suspect has the next backup look at a state that was found damaged.
+// suspect records at the destination that the backup was found corrupt.
 func (j *Job) suspect(ctx context.Context, why error) {
 	if j.Holder != "" && errors.Is(why, backup.ErrDamaged) {
 		_ = j.Place.Suspect(ctx, j.State.Name(), j.Stderr) // The user hears of the damage in any case.
@@ -452,7 +456,7 @@ func absolute(p backup.Place) string {
 	return fmt.Sprintf("%.400s", strings.ToValidUTF8(p.String(), "?"))
 }
 
-// HolderFor returns the name under which a node holds a state for a destination.
+// HolderFor returns the name under which a node pins a backup while it restores it to a target.
 func HolderFor(destination, node string) string {
 	plain := func(text string) string {
 		return fmt.Sprintf("%.56s", strings.Map(func(r rune) rune {

@@ -24,7 +24,7 @@ import (
 	"github.com/urbd/urbd/replication/md"
 )
 
-// A Path is a Destination that is a file, which need not exist, or a disk. A note on this machine remembers the restore.
+// A Path is a Target that is a file, which need not exist, or a disk. A file on this machine records the restore.
 type Path struct {
 	unfinished.Path
 	Exists bool
@@ -35,7 +35,7 @@ type Path struct {
 	stderr io.Writer
 }
 
-// FindPath looks at a path, and for its note below varLib.
+// FindPath resolves a path, and reads its record below varLib.
 func FindPath(name, varLib string, stderr io.Writer) (_ *Path, err error) {
 	p := &Path{name: name, varLib: varLib, stderr: stderr}
 	if p.info, err = os.Stat(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -55,13 +55,13 @@ func FindPath(name, varLib string, stderr io.Writer) (_ *Path, err error) {
 	return p, err
 }
 
-// Last implements Destination.
+// Last implements Target.
 func (p *Path) Last() control.Restore { return p.Restore }
 
-// IsInPlace implements Destination.
+// IsInPlace implements Target.
 func (p *Path) IsInPlace() bool { return p.Exists && !p.info.Mode().IsRegular() }
 
-// Remember implements Destination. A rescue system may have no place for the note, and that must not stop a restore.
+// Remember implements Target. A rescue system may be unable to store the record, and that must not stop a restore.
 func (p *Path) Remember(_ context.Context, next control.Restore) error {
 	p.Restore = next
 	if err := p.Write(p.varLib); err != nil && next.IsUnfinished() {
@@ -84,8 +84,8 @@ func (p *Path) CheckIdle() error {
 	return t.Close()
 }
 
-// Open implements Destination, for one volume. It refuses a path that has DRBD's meta data, because the other nodes would
-// not hear of what is written there.
+// Open implements Target, for one volume. It refuses a path that has DRBD's meta data, because the write would not be
+// replicated to the other nodes.
 func (p *Path) Open(_ context.Context, volumes []model.Volume) ([]Target, error) {
 	if p.IsInPlace() && p.info.Mode().Type() != fs.ModeDevice {
 		return nil, fmt.Errorf("%s is neither a plain file nor a disk. Name a file, a disk or a resource", p.name)
@@ -166,8 +166,8 @@ func removePartial(path string) error {
 	return os.Remove(f.Name())
 }
 
-// isHeld reports whether a loop device or another program has a file open. Only then does the kernel refuse a lease
-// in this way.
+// isOpenElsewhere reports whether a loop device or another program has a file open. Only then does the kernel refuse a
+// write lease with EAGAIN.
 func isHeld(path string) bool {
 	f, err := os.Open(path)
 	if err != nil {

@@ -28,7 +28,7 @@ import (
 // ErrNotUp says that the daemon does not have a resource.
 var ErrNotUp = errors.New("is not up on this node")
 
-// A Resource is a Destination of which this node is Primary. The daemons of all its nodes remember the restore.
+// A Resource is a Target of which this node is Primary. The daemons of all its nodes record the restore.
 type Resource struct {
 	name   string
 	stderr io.Writer
@@ -57,10 +57,10 @@ func (r *Resource) look() error {
 	return err
 }
 
-// Last implements Destination.
+// Last implements Target.
 func (r *Resource) Last() control.Restore { return r.last }
 
-// IsInPlace implements Destination.
+// IsInPlace implements Target.
 func (r *Resource) IsInPlace() bool { return true }
 
 // CheckIdle refuses a resource whose restore cannot be given up here and now.
@@ -110,8 +110,9 @@ func isKeptAway(resource string) bool {
 	return move != nil && !move.Here && !promoter.IsHere(resource)
 }
 
-// isKinOf reports whether the resource shares its past with a state. The disks of any other resource may differ from each other
-// where nothing has been written yet, so this node's copy says nothing of theirs.
+// sharesHistoryWith reports whether the resource has a data generation in common with a backup. The disks of any other
+// resource may differ from each other where nothing has been written yet, so this node's copy says nothing about
+// theirs.
 func (r *Resource) isKinOf(s *model.State) bool {
 	return !slices.ContainsFunc(s.Volumes, func(v model.Volume) bool {
 		d := r.now.Device(uint32(v.Number))
@@ -130,7 +131,7 @@ func (r *Resource) Lacks(volumes []model.Volume) map[int]uint64 {
 	return needs
 }
 
-// Open implements Destination.
+// Open implements Target.
 func (r *Resource) Open(ctx context.Context, volumes []model.Volume) (targets []Target, err error) {
 	if err := r.CheckFree(volumes); err != nil {
 		return nil, err
@@ -168,8 +169,8 @@ func (r *Resource) sectorsWritten() (sum uint64) {
 // hasOtherClients reports whether the socket of a volume has more clients than the restore.
 func hasOtherClients(d control.Device) bool { return strings.Contains(d.Facts.Clients, "), ") }
 
-// checkUnused refuses a resource that may have writes which a state lacks that was taken after Open. Only the record of the
-// restore keeps further clients away, so this is called after Remember.
+// checkUnused returns an error if the resource may have been written since Open, so that the named backup may lack
+// those writes. Only the record of the restore keeps further clients away, so this is called after Remember.
 func (r *Resource) checkUnused(state string) error {
 	if err := r.look(); err != nil {
 		return err
@@ -219,7 +220,7 @@ func (r *Resource) checkFolders(ctx context.Context) error {
 	}
 }
 
-// Remember implements Destination. It returns when this node and its connected peers have stored the record.
+// Remember implements Target. It returns when this node and its connected peers have stored the record.
 func (r *Resource) Remember(ctx context.Context, next control.Restore) error {
 	if err := r.look(); err != nil {
 		return err

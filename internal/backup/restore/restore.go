@@ -1,9 +1,19 @@
-// Package restore writes a volume of a state to a file, to a disk, or to a resource.
+// Package restore writes a backup to a file, to a disk, or to a resource.
 //
-//	Job: hold the state, check it, remember the beginning --> Volume --> Target: a file, a disk or an NBD socket
-//	     then remember the end, and release the state
+//	Job: pin the backup, verify it, record the beginning --> Volume --> VolumeTarget: a file, a disk or an NBD socket
+//	     then record the end, and unpin the backup
 //
-// A resource that has gone on from the state gets only the blocks that differ. Package unfinished has the memory of a restore that has not ended.
+// A resource that shares history with the backup gets only the blocks that differ. Package unfinished stores the record
+// of a restore that has not ended.
+//
+//	job.go          the steps of a restore
+//	restore.go      writing one volume
+//	differences.go  writing only the blocks that differ
+//	resource.go     a resource as the target
+//	path.go         a file or a disk as the target
+//	disk.go         writing to a block device
+//	socket.go       writing to the daemon's NBD socket
+//	view.go         a backup as a read-only view, for "urbdadm view --from"
 package restore
 
 import (
@@ -14,7 +24,7 @@ import (
 	"github.com/urbd/urbd/internal/backup/model"
 )
 
-// A Target takes one volume. Nothing of it is changed before the first write.
+// A VolumeTarget receives one volume. Nothing in it changes before the first write.
 type Target interface {
 	// Write and Zero are called in ascending order, and may return before they are done.
 	Write(data []byte, offset int64) error

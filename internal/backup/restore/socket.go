@@ -10,7 +10,7 @@ import (
 	"syscall"
 )
 
-// These are the few words of the NBD protocol that a restore needs.
+// These are the few constants of the NBD protocol that a restore needs.
 const (
 	nbdMagic      = 0x4e42444d41474943
 	optionMagic   = 0x49484156454f5054

@@ -1,5 +1,5 @@
-// Package setup is what a state holds beside its volumes, so that a resource can start anew on other machines: its
-// configuration, its service and the schedule of its backup. It holds no secret.
+// Package setup is what a backup stores beside its volumes, so that "init --from" can recreate the resource on other
+// machines: its configuration, its service and its backup schedule. secrets.go removes the secrets from those.
 package setup
 
 import (
@@ -120,7 +120,7 @@ func sectionsOf(r *config.ResourceSection) []*config.Settings {
 	return slices.DeleteFunc(all, func(s *config.Settings) bool { return s == nil })
 }
 
-// Read is the opposite of Gather.
+// Read parses the attachments that Gather has returned.
 func Read(files map[string][]byte) (s Setup, err error) {
 	if text := files[configName]; text != nil {
 		tree, err := config.Parse(configName, text) // It includes no file.

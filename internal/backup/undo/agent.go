@@ -29,14 +29,14 @@ type step string
 const (
 	stepLook     step = "look"
 	stepAwait    step = "await"    // Go on waiting for the step before.
-	stepRemember step = "remember" // Store Home.
+	stepRemember step = "remember" // Save the destination on this node.
 	stepList     step = "list"
-	stepDelete   step = "delete" // Take the name Name from its state.
-	stepFlush    step = "flush"  // Have what applications have written reach the disks.
+	stepDelete   step = "delete" // Delete the snapshot Name.
+	stepFlush    step = "flush"  // Flush the file systems to the disks.
 	stepStore    step = "store"  // Make a backup, which is the snapshot Name unless that is empty.
 
 	// These are the steps of the node that restores. rollback.go has its side of them.
-	stepChoose step = "choose" // Open the state Name, and keep it from the rule.
+	stepChoose step = "choose" // Open the backup Name, and protect it from pruning.
 	stepClaim  step = "claim"  // Become Primary, and open the volumes.
 	stepWrite  step = "write"  // Write the state. The volumes have the data of the state Name, unless that is empty.
 	stepLeave  step = "leave"  // Close the volumes, and go back to the role from before stepClaim.
@@ -49,7 +49,7 @@ type request struct {
 	Taken    time.Time `json:"Taken"` // With stepChoose, the instant of the state that is meant.
 
 	Home       *farcopy.Home `json:"Home"`
-	IsRepeated bool          `json:"IsRepeated"` // A schedule names Home.
+	IsRepeated bool          `json:"IsRepeated"` // The destination is that of a schedule.
 	Anew       bool          `json:"Anew"`       // A folder that has vanished may be begun again.
 
 	Scratch      string `json:"Scratch"`
@@ -71,7 +71,7 @@ type progress struct {
 	Total int64  `json:"Total"`
 }
 
-// standing is what a node has of the resource.
+// status is what a node reports about the resource.
 type standing struct {
 	Down      string `json:"Down"` // Why the resource cannot be used on the node, or "".
 	IsPrimary bool   `json:"IsPrimary"`
@@ -89,7 +89,7 @@ type standing struct {
 
 	Home       *farcopy.Home `json:"Home"`
 	IsRepeated bool          `json:"IsRepeated"`
-	Unreadable string        `json:"Unreadable"` // Why Home is not known.
+	Unreadable string        `json:"Unreadable"` // Why the saved destination cannot be read.
 }
 
 func (s *standing) seesPrimary(name string) bool { return slices.Contains(s.Primaries, name) }

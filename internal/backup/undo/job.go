@@ -40,7 +40,7 @@ type Job struct {
 	listing    model.Listing
 }
 
-// node is a host with what it has said at the last look.
+// node is a host with the status that it has last reported.
 type node struct {
 	*remote.Session
 	standing
@@ -142,7 +142,8 @@ func (j *Job) newest() *model.State {
 	return &j.listing.States[len(j.listing.States)-1]
 }
 
-// knownHome returns the place that the nodes know, or nil. A schedule counts first, then the later choice, and then the node near.
+// knownDestination returns the destination that the nodes know, or nil. That of a schedule wins, then the higher
+// version, and then that of the node near.
 func (j *Job) knownHome(near *node) (_ *farcopy.Home, isRepeated bool) {
 	for _, wantsSchedule := range []bool{true, false} {
 		knowing := slices.DeleteFunc(slices.Concat([]*node{near}, j.nodes), func(n *node) bool { return n.Home == nil || n.IsRepeated != wantsSchedule })
@@ -153,8 +154,8 @@ func (j *Job) knownHome(near *node) (_ *farcopy.Home, isRepeated bool) {
 	return nil, false
 }
 
-// findHome chooses the place, and writes it so that it means the same on every node. A folder or a repository that is named
-// without a host is on this node, and a folder of a schedule is that of near.
+// findDestination chooses the destination, and spells it so that it means the same on every node. A folder or a
+// repository that the command names without a host is on this node, and such a folder of a schedule is on near.
 func (j *Job) findHome(near *node) (err error) {
 	j.home, j.isRepeated = j.knownHome(near)
 	if j.home != nil {

@@ -22,7 +22,7 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
-// rollback is the plan of one.
+// rollback is the plan and the progress of one rollback.
 type rollback struct {
 	*Job
 	state  model.State
@@ -171,7 +171,7 @@ func (r *rollback) replaceData() (err error) {
 	return nil
 }
 
-// notKept names the way out where the place does not take the present data.
+// notKept adds advice to the error of a destination that does not accept the present data.
 func (r *rollback) notKept(err error) error {
 	if r.sender.IsLost() {
 		return remote.Unchanged(err)

@@ -60,8 +60,8 @@ func (j *Job) planSnapshot(name string) (sender *node, primaries []*node, err er
 	return sender, primaries, err
 }
 
-// spreadHome has the nodes remember the place, unless a schedule names it. A node that is missed now learns it with a later
-// snapshot, and meanwhile asks its peers.
+// spreadDestination saves the destination on all nodes, unless a schedule names it. A node that is missed now gets it
+// with a later snapshot, and meanwhile asks its peers.
 func (j *Job) spreadHome() {
 	if j.find(func(n *node) bool { return n.IsRepeated }) != nil {
 		return
@@ -82,7 +82,8 @@ func (j *Job) spreadHome() {
 	}
 }
 
-// Spread gives the place of the snapshots, with its keys, to those of staying that know of none. Any of Hosts may have it.
+// Spread copies the destination of the snapshots, with its keys, to those hosts in staying that have none. Any of Hosts
+// may have it.
 func (j *Job) Spread(staying []string) error {
 	defer j.close()
 	j.Progress = func(string, int64, int64) {}
@@ -120,7 +121,7 @@ func (j *Job) List() ([]model.State, error) {
 	return slices.DeleteFunc(j.listing.States, func(s model.State) bool { return len(s.Snapshots()) == 0 }), err
 }
 
-// Delete leaves the state of a snapshot to the rule.
+// Delete unpins a snapshot, so that the retention policy may delete its backup.
 func (j *Job) Delete(name string) error {
 	defer j.close()
 	if err := j.begin(); err != nil {

@@ -41,12 +41,13 @@ type View struct {
 type Peer struct {
 	Node uint8
 	Name string
-	// Vouches says that this node cannot go on with older data than the peer has.
+	// Vouches means that this node cannot continue with older data than the peer has, so it may believe the peer that a
+	// restore has ended.
 	Vouches bool
-	IsDeaf  bool // The peer takes no notes, as kernel DRBD does not.
+	IsDeaf  bool // The peer accepts no notes, like kernel DRBD.
 }
 
-// Note is what a keeper tells a peer.
+// Note is the message that a manager sends to a peer.
 type Note struct {
 	Restore control.Restore `json:"restore"`
 	Heard   int64           `json:"heard,omitempty"`    // The turn of the receiver's last note. The sender has stored what follows from it.
@@ -56,17 +57,17 @@ type Note struct {
 }
 
 const (
-	// doubtTurn is lower than that of any other record.
+	// unknownTurn marks the record that stands in for an unreadable file. It is lower than any other turn.
 	doubtTurn = -1
 	// loadPatience is how long a question waits for the file, whose file system may hang.
 	loadPatience = 2 * time.Second
-	// storeTimeout is how long a write may take before rule 5 counts it as failed.
+	// storeTimeout is how long a write of the record may take before it counts as failed.
 	storeTimeout = 10 * time.Second
 	// admission is how long the command has to connect to the sockets. It ends the admission itself, unless it dies.
 	admission = 10 * time.Second
 )
 
-// Keeper keeps the record of one resource on one node, and tells it to the peers.
+// Manager stores the record of one resource on one node, and exchanges it with the peers.
 type Keeper struct {
 	*gossip.Keeper[Note, *Note] // A peer has the last note that it was sent.
 	res                         Resource
@@ -79,7 +80,7 @@ type Keeper struct {
 	mu          sync.Mutex // It is held only for moments, because an engine's thread takes it.
 	known       control.Restore
 	stamps      gossip.Stamps // The disks to which known belongs.
-	shelved     *record       // It counts when one of its disks is attached.
+	shelved     *record       // A record for disks that are not attached. It counts again when one of them is.
 	storedTurn  int64         // That of the last version which Run has tried to store.
 	storeError  error
 	told        map[uint8]Note // The last note from each peer, in the present connection.
@@ -95,7 +96,7 @@ func NewKeeper(res Resource, home *kept.Home, log zerolog.Logger) *Keeper {
 	return k
 }
 
-// Regreet says that a connection has come or gone, so that notes may have been lost.
+// Regreet tells the manager that a connection has come or gone, so that notes may have been lost.
 func (k *Keeper) Regreet() {
 	k.mu.Lock()
 	clear(k.told)
@@ -144,7 +145,7 @@ func (k *Keeper) Current(stamps gossip.Stamps) control.Restore {
 	return k.known
 }
 
-// unshelve has the file count if it is of these disks. A file that cannot be used may be of any disk.
+// unshelve applies the shelved record if it is for these disks. An unreadable file may be for any disk.
 func (k *Keeper) unshelve(stamps gossip.Stamps) {
 	switch s := k.shelved; {
 	case s == nil:
@@ -263,7 +264,7 @@ func (k *Keeper) step(ctx context.Context) {
 	}
 }
 
-// withhold applies rule 5.
+// withhold applies the rule "no record, no good data".
 func (k *Keeper) withhold(ctx context.Context, view View, known control.Restore, isStored bool) {
 	isNoted := func(volume int) bool {
 		return isStored || k.file.Stamps.Overlap(view.Stamps) && k.file.Restore.Has(volume)
@@ -283,7 +284,7 @@ func briefly(err error) string {
 	return errno.Error()
 }
 
-// merge applies the rules 2 to 4.
+// merge combines the file and the peers' notes into the record that counts, by the rules in the package comment.
 func (k *Keeper) merge(view View, told map[uint8]Note) control.Restore {
 	k.mu.Lock()
 	defer k.mu.Unlock()

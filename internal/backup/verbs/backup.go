@@ -211,7 +211,7 @@ func (c command) keepOptions() (*backup.Keep, error) {
 }
 
 func (c command) backUp(ctx context.Context, o backup.Options) error {
-	// A slip in the name must not leave a new folder behind.
+	// A typo in the name must not leave a new folder behind.
 	running, err := client.ExamineNamed(o.Resource)
 	if err != nil {
 		return fmt.Errorf("%w: %w", backup.ErrNotFit, err)

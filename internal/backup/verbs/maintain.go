@@ -13,7 +13,7 @@ import (
 	"github.com/urbd/urbd/internal/verb"
 )
 
-// This file has the modes of backup that change a folder and make no state.
+// This file has the modes of the verb backup that maintain a destination, and make no new backup.
 
 // confirmRule names the states that a new rule would remove, and asks. next is as for model.Listing.Removes.
 func (c command) confirmRule(l model.Listing, rule backup.Keep, next time.Time) error {
@@ -49,7 +49,8 @@ func (c command) pinState(ctx context.Context, o backup.Options, mode string) er
 		}
 		return err
 	}
-	// A restore loses its hold only when nothing else was meant. A snapshot is deleted by its own command.
+	// The pin of a restore is removed only if the backup has no pin of the user. A snapshot is deleted by its own
+	// command.
 	ending := slices.DeleteFunc(slices.Clone(s.Holds), func(h string) bool { _, isSnapshot := model.SnapshotOf(h); return isSnapshot })
 	var staying []string
 	if slices.Contains(ending, model.Pin) {

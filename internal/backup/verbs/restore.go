@@ -46,7 +46,7 @@ type restoreCall struct {
 	command
 	job restore.Job
 
-	// One of these is the job's destination.
+	// One of these is the job's target.
 	resource *restore.Resource
 	path     *restore.Path
 }
@@ -85,7 +85,7 @@ func (b *copyBar) showOrClear(step string, done, total int64) {
 	b.show(step, done, total)
 }
 
-// isPath takes a target for a path if it begins like one. So the files that happen to exist decide nothing.
+// isPath reports whether a target begins like a path. It does not matter which files happen to exist.
 func isPath(target string) bool {
 	return strings.HasPrefix(target, "/") || strings.HasPrefix(target, "./") || strings.HasPrefix(target, "../")
 }
@@ -190,7 +190,7 @@ func (c *restoreCall) run(ctx context.Context) error {
 	return nil
 }
 
-// open opens the destination, or returns the plan by which a resource has to grow first.
+// open opens the target, or returns the plan by which a resource has to grow first.
 func (c *restoreCall) open(ctx context.Context) (*provision.Room, error) {
 	j := &c.job
 	if c.path != nil {
@@ -299,7 +299,7 @@ func resourceOfDevice(path string) string {
 	return ""
 }
 
-// confirm asks also where no person may be, so a script has to say --yes.
+// confirm asks even without a terminal, so a script has to pass --yes.
 func (c *restoreCall) confirm(ctx context.Context, warning string) bool {
 	if c.Has("yes") {
 		return true

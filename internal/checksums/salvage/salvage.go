@@ -1,5 +1,5 @@
-// Package salvage is what an administrator does with blocks of which no disk has a good copy: "urbdadm checksums --copy-out"
-// gives the bytes as they are, and "--accept" makes this node's copy the good one.
+// Package salvage handles blocks of which no disk has a good copy. "urbdadm checksums --copy-out" exports their bytes
+// as they are, and "--accept" declares this node's copy good.
 package salvage
 
 import (
@@ -52,7 +52,7 @@ func (b Blocks) each(ctx context.Context, ask Asker, take func(at int64, copies 
 // File is the copy of one disk.
 type File struct {
 	Node, Path         string
-	Rotten, Unreadable int // How many of its blocks are so.
+	Rotten, Unreadable int // The number of such blocks in the file.
 
 	file   *os.File
 	blocks int64

@@ -14,7 +14,7 @@ import (
 
 // This file has what the stored checksums of the disks add to a comparison and to a mend.
 
-// withCheck returns a bit for each node of whose copy the checksums say that.
+// withCheck returns a bit for each node whose copy has the given result of the checksum test.
 func (b Block) withCheck(check look.Check) (nodes uint32) {
 	for _, c := range b.Copies {
 		if c.Check == check {
@@ -29,8 +29,8 @@ func (b Block) Rotten() []uint8 {
 	return b.nodes(func(c look.Copy) bool { return c.Check == look.Fails })
 }
 
-// vouched returns a copy that fits a checksum, if no differing copy does. Zeroes pass without a checksum, and a part
-// of a block passes unchecked if another part is unreadable. So neither counts.
+// vouched returns a copy that matches its checksum, if no differing copy does. Zeroes pass without a checksum, and a
+// part of a block passes unchecked if another part is unreadable. So neither counts.
 func (b Block) vouched() (look.Copy, bool) {
 	zeroes := sha256.Sum256(make([]byte, b.Bytes))
 	fitting := slices.DeleteFunc(slices.Clone(b.Copies), func(c look.Copy) bool { return c.Check != look.Fits || c.Sum == zeroes })
@@ -40,8 +40,9 @@ func (b Block) vouched() (look.Copy, bool) {
 	return fitting[0], true
 }
 
-// settled returns the copy that wins without an administrator: its checksum vouches for it, no copy that differs has a
-// checksum, and no majority is against it. A look does not tell whether zeroes that fit have one, so they do not lose here.
+// decidedByChecksum returns the copy that wins without an administrator: it matches its checksum, no differing copy has
+// a checksum, and no majority is against it. A comparison does not say whether a block of zeroes has a checksum, so
+// zeroes do not lose here.
 func (b Block) settled() (look.Copy, bool) {
 	winner, isVouched := b.vouched()
 	most, hasMajority := b.majority()
@@ -69,16 +70,17 @@ func (b Block) IsDecidedByChecksum() bool {
 	return !hasMajority && len(b.Outvoted()) > 0
 }
 
-// learningTries is how often the disks are asked to learn a range. A disk learns nothing while another Primary writes there.
+// backfillTries is how often the disks are asked to backfill a range. A disk computes no checksums while another
+// Primary writes there.
 const learningTries = 3
 
 func (c *comparison) mayLearnFrom(b Block) bool {
 	return c.leastCopies > 0 && len(b.Copies) >= c.leastCopies && b.isSound() && b.withCheck(look.Lacks) != 0
 }
 
-// learn repeats a look in which all copies were equal, and has some disks learn from what they read. Unless the copies are
-// seen to be equal again, those disks forget the range. After a difference the caller narrows the range down, so that its
-// sound parts are learnt again.
+// backfill repeats a comparison in which all copies were equal, and has some disks compute checksums from what they
+// read. Unless the copies are equal again, those disks drop the range's checksums. After a difference the caller
+// narrows the range down, so that its sound parts are backfilled again.
 func (c *comparison) learn(ctx context.Context, request look.Request, learners uint32) (look.Result, error) {
 	request.Learners = learners
 	seen, err := c.look(ctx, request, nil)
@@ -90,7 +92,7 @@ func (c *comparison) learn(ctx context.Context, request look.Request, learners u
 		return seen, nil
 	}
 	for i, answer := range seen.Copies {
-		if answer.IsUnreadable { // That disk has learnt nothing, and a checksum that it has failed must stay.
+		if answer.IsUnreadable { // That disk has computed nothing, and a checksum that it has failed must stay.
 			learners &^= 1 << answer.Node
 		} else if learners&(1<<answer.Node) != 0 {
 			seen.Copies[i].Check = look.Lacks

@@ -32,8 +32,8 @@ type Report struct {
 	Copies int // The fewest good disks that have taken part. It is 0 if the range is empty.
 	Disks  int // How many disks the volume is configured to have.
 
-	Keepers uint32 // A bit for each node whose disk has said that it stores checksums.
-	Learnt  uint64 // The bytes of the ranges in which the disks have learnt all that they lacked.
+	Keepers uint32 // A bit for each node whose disk stores checksums.
+	Learnt  uint64 // The bytes of the ranges in which the disks have computed all missing checksums.
 	Lacking uint64 // The bytes of the sound ranges in which a disk still lacks a checksum.
 }
 
@@ -41,7 +41,7 @@ type Report struct {
 type comparison struct {
 	Volume
 	Report
-	leastCopies int // So many copies have to agree before a disk learns. With 0 none does.
+	leastCopies int // This many copies have to agree before a disk backfills. With 0 none does.
 }
 
 // Compare compares the copies of a range on all good disks, and changes no data. After an error the Report has the blocks
@@ -50,7 +50,7 @@ func (v Volume) Compare(ctx context.Context, r Range) (Report, error) {
 	return v.Learn(ctx, r, 0)
 }
 
-// Learn is Compare, but where at least leastCopies good disks agree, they also learn the checksums that they lack.
+// Backfill is like Compare, but where at least leastCopies good disks agree, they also compute their missing checksums.
 func (v Volume) Learn(ctx context.Context, r Range, leastCopies int) (Report, error) {
 	c := comparison{Volume: v, leastCopies: leastCopies}
 	err := c.compareParts(ctx, r, look.Sums.MostBytes())
@@ -66,7 +66,7 @@ func (c *comparison) compareParts(ctx context.Context, r Range, size uint32) err
 	return nil
 }
 
-// compare looks at a part that was cut to the given size.
+// compare compares a part that was cut to the given size, and narrows it down if the copies differ.
 func (c *comparison) compare(ctx context.Context, r Range, size uint32) error {
 	request := r.request(look.Sums)
 	request.Keeps = size == unit.BlockSize
@@ -114,10 +114,10 @@ func (v Volume) StoreFinding(ctx context.Context, b Block) error {
 	return err
 }
 
-// furtherLooks is how often a difference has to show again while another node may be writing.
+// rechecks is how often a difference has to show again while another node may be writing.
 const furtherLooks = 3
 
-// lasts reports whether further looks find the same copies. A write on its way would have arrived by then.
+// persists reports whether further comparisons find the same copies. A write in flight would have arrived by then.
 func (v Volume) lasts(ctx context.Context, b Block) (bool, error) {
 	for range furtherLooks {
 		seen, err := v.look(ctx, b.request(look.Sums), nil)
@@ -174,7 +174,7 @@ func (b Block) elected() (look.Copy, bool) {
 	return b.vouched()
 }
 
-// Outvoted returns the nodes whose copies a repair would overwrite (rule 2).
+// Outvoted returns the nodes whose copies --repair would overwrite.
 func (b Block) Outvoted() []uint8 {
 	if winner, ok := b.elected(); ok {
 		return b.others(winner)

@@ -19,11 +19,11 @@ type Policy struct {
 	Repair bool   // A majority of all configured disks wins.
 	Keep   *uint8 // The copy of this node wins, if it can be read. This comes before Repair.
 	GiveUp bool   // A block that no good disk can read is written with zeroes.
-	// StandIn takes the place of those zeroes. It has the whole 4 KiB in which the block lies.
+	// StandIn is written instead of those zeroes. It has the whole 4 KiB in which the block lies.
 	StandIn []byte
 
-	// Save puts a change on stable storage before it is made. It is needed with Repair and Keep. Without it a rotten
-	// copy is overwritten unsaved, and a copy that has no checksum stays. A saved change may yet come to nothing.
+	// Save puts a change on stable storage before it is made. It is needed with Repair and Keep. Without it a corrupt
+	// copy is overwritten unsaved, and a copy that has no checksum stays. A saved change may end up not being made.
 	Save func(Change) error
 }
 
@@ -43,7 +43,7 @@ const (
 	Changed                // The block has changed since it was compared, so it has to be compared again.
 )
 
-// Mend mends a block that Compare has found. Only a node that is the only Primary can.
+// Repair repairs a block that Compare has found. It works only on the only Primary.
 func (v Volume) Mend(ctx context.Context, b Block, p Policy) (Outcome, error) {
 	data := make([]byte, b.Bytes)
 	winner, hasWinner := b.winner(p)

@@ -9,20 +9,21 @@ import (
 	"github.com/urbd/urbd/replication/look"
 )
 
-// Turns keeps a good sector from passing for lost. Linux merges adjacent reads, and many drivers fail the merged read as a
-// whole. Every disk gets the same looks at the same time, so a look beside that of a lost sector can fail on all of them.
+// Serializer keeps a good sector from being mistaken for a lost one. Linux merges adjacent reads, and many drivers fail
+// the merged read as a whole. Every disk gets the same comparisons at the same time, so one that is adjacent to a lost
+// sector can fail on all of them.
 //
-// All who look at the volumes of a resource share one Turns.
+// All users of a resource's volumes share one Serializer.
 type Turns struct{ places *semaphore.Weighted }
 
-// A look takes one place, and a look that has to be alone takes them all.
+// A comparison takes one slot, and one that has to run alone takes them all.
 const allPlaces = math.MaxInt32
 
 // NewTurns returns the Turns of a resource.
 func NewTurns() Turns { return Turns{semaphore.NewWeighted(allPlaces)} }
 
-// Of returns v, but a look at a sector that no disk could read is repeated while no other look is under way, and
-// without regard to what the disks remember of that sector.
+// Of wraps v. A comparison of a sector that no disk could read is then repeated while no other one is running, and with
+// a real read even if the disks remember that sector as bad.
 func (t Turns) Of(v Volume) Volume {
 	return func(ctx context.Context, r look.Request, data []byte) (look.Result, error) {
 		taking := func(places int64) (look.Result, error) {

@@ -10,10 +10,10 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file asks a volume for looks, and turns their outcomes into errors.
+// This file requests comparisons from a volume, and turns their outcomes into errors.
 
-// Volume carries out a look, and returns when it has ended. A look for Data fills data, and a look with a replacement
-// writes data. If that write fails, the outcome is look.Dropped.
+// Volume carries out one comparison request, and returns when it has ended. A request for Data fills data, and a
+// request with a replacement writes data. If that write fails, the outcome is Dropped.
 type Volume func(ctx context.Context, r look.Request, data []byte) (look.Result, error)
 
 // These errors say why a range was not compared to its end.

@@ -1,5 +1,6 @@
-// Package rescued keeps the blocks that a resync has overwritten although only a crash had marked them. Either copy of
-// such a block may have rotted, so an administrator can bring the overwritten one back.
+// Package rescued saves the blocks that a resync overwrites although only a crash has marked them dirty. Either copy of
+// such a block may be corrupt, so an administrator can bring the overwritten one back. saver.go writes these files, and
+// files.go reads and expires them:
 //
 //	/var/lib/urbd/scrub/RESOURCE/resyncs/ID.NANOSECONDS.NODE-ID.blocks   the blocks, as package scrubbed stores them
 //	/var/lib/urbd/scrub/RESOURCE/resyncs/ID.json                         the Summary, which everybody may read
@@ -30,7 +31,7 @@ import (
 
 const (
 	mostListed = 8 // Of Summary.First.
-	// Before a resync saves its first block, the oldest ones make room until so many, and so many bytes, are left.
+	// Before a resync saves its first block, the oldest resyncs are deleted until they are within these limits.
 	keptResyncs = 99
 	keptBytes   = 192 << 20
 )

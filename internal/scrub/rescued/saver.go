@@ -24,8 +24,8 @@ import (
 const (
 	// MostBlocks is how many blocks one resync saves, and how many may wait in memory. They take 64 MiB.
 	MostBlocks = 8192
-	// Rot hits single blocks, and large writes must not use up their room. So the second half is only for a write of the
-	// resync that changes at most fewBlocks.
+	// Corruption hits single blocks, and large writes must not use up their room. So the second half of MostBlocks is
+	// reserved for writes of the resync that change at most fewBlocks.
 	fewBlocks = 2
 
 	patience   = time.Second // It is far below the time after which a disk counts as hung.
@@ -132,7 +132,7 @@ func (s *Saver) writeAll() {
 	}
 }
 
-// insist tries to store blocks until that works, or the resource is taken down.
+// writeWithRetry tries to store blocks until that works, or the resource is taken down.
 func (s *Saver) insist(x *session, blocks []scrubbed.Block, unsaved uint64) {
 	failed := make(chan error, 1)
 	defer close(failed)

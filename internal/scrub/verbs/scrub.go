@@ -58,7 +58,7 @@ const (
 const blockBytes = 4096
 
 const (
-	scrubPatience    = 15 * time.Second // For how long the command follows a scrub that cannot go on.
+	scrubPatience    = 15 * time.Second // How long the command follows a scrub that cannot go on.
 	scrubFirstPoll   = 20 * time.Millisecond
 	scrubLongestPoll = 500 * time.Millisecond
 )
@@ -287,7 +287,7 @@ func (c *scrubCall) scrubToUndo() (uint64, error) {
 	return 0, fmt.Errorf("no scrub is known to have overwritten a block. 'urbdadm scrub %s --list-saved' lists what this node has saved", c.res.Name)
 }
 
-// placeBehind returns the place that an option with an offset names.
+// positionFromOption returns the volume and the offset that an option names.
 func (c *scrubCall) placeBehind(option string) (*control.ScrubPlace, error) {
 	offset, err := strconv.ParseUint(c.First(option), 10, 64)
 	if err != nil {

@@ -48,7 +48,8 @@ type Request struct {
 	Once     bool          `json:"Once"`
 	Force    bool          `json:"Force"`
 
-	// Unreadable asks for no view, but for a mend of that place. The Answer has a Refusal unless it is mended.
+	// Unreadable asks for the repair of a range instead of a view. The Answer has a Refusal unless the range is
+	// repaired.
 	Unreadable *Place `json:"Unreadable"`
 
 	// Wanted asks for no view, but for a block from any good disk. The Answer has a Refusal if none can read it, and
@@ -75,7 +76,7 @@ type Place struct {
 	Length int64 `json:"Length"`
 }
 
-// MendPatience is how long the daemon waits for a mend. Each look at a bad sector may take many seconds.
+// RepairTimeout is how long the daemon waits for a repair. Each read of a bad sector may take many seconds.
 const MendPatience = 5 * time.Minute
 
 // Answer describes the view, or has only a Refusal.
@@ -195,7 +196,7 @@ func (s Sums) Trimmed() Sums {
 	return s
 }
 
-// Frame is the head of all that is said after the Answer.
+// Frame is the header of each message after the Answer.
 type Frame struct {
 	Kind   Kind
 	Volume uint16 // It is an index of Answer.Volumes.

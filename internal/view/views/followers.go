@@ -6,15 +6,15 @@ import (
 	"github.com/urbd/urbd/replication/engine/grains"
 )
 
-// mostFollowers bounds the memory for a volume, because each follower costs two sets. One more takes the place of the
-// follower that was last here the longest ago, whose next backup then reads everything.
+// mostFollowers limits the memory for a volume, because each follower costs two sets. A further one evicts the least
+// recently seen follower, whose next backup then reads everything.
 const mostFollowers = 3
 
-// Followers remembers what has changed on one disk since the views of those who come again and again. The writes since
-// the very last of these views are not here, but in the engine's set. The zero value knows of nobody.
+// Followers tracks what has changed on one disk since the views of each follower (see view.Options.Follower). The
+// writes since the very last of these views are in the engine's set instead. The zero value has no followers.
 type Followers struct{ all []*follower }
 
-// follower has two marks, because the daemon never learns whether the last view has been stored.
+// follower has two marks, because the daemon is never told whether the last view has been stored.
 type follower struct {
 	Name    string      `json:"Name"`
 	Stored  string      `json:"Stored"` // The marks of the view that the follower had when it came last, and of the one it got then.

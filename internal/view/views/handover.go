@@ -14,14 +14,15 @@ import (
 	"github.com/urbd/urbd/replication/engine/grains"
 )
 
-// This file hands the noted changes of a disk to the next daemon, through a file that is read once.
+// This file hands the tracked changes of a disk over to the next daemon, through a file that is read once.
 
-// bequestLasts is how long the file holds. The disk is not claimed between two daemons, so anybody could write to it.
+// handoverLifetime is how long the file is valid. The disk is not claimed between two daemons, so anybody could write
+// to it.
 const bequestLasts = 30 * time.Second
 
 var bequestFile = stored.Kind{}
 
-// Handing names a disk at a moment.
+// HandoverKey identifies a disk and a time, by which the next daemon decides whether the file is valid.
 type Handing struct {
 	Disk uint64        `json:"Disk"` // Its device UUID.
 	Size int64         `json:"Size"`
@@ -66,10 +67,10 @@ func (fs *Followers) Bequeath(path string, h Handing, recent *grains.Set) error 
 	if err == nil {
 		_, err = file.Write(sum.Sum(nil))
 	}
-	return errors.Join(err, file.Close()) // A file that is cut short cannot be inherited.
+	return errors.Join(err, file.Close()) // The next daemon rejects a truncated file.
 }
 
-// A Bequest is a file of Bequeath that has lost its name, so that no later daemon can find it.
+// A Handover is an open file of WriteHandover. It has been unlinked, so that no later daemon can find it.
 type Bequest struct{ file *os.File }
 
 // Claim takes the file at path. It has to be called before anything is written to the disk.
@@ -118,7 +119,7 @@ func (b *Bequest) Inherit(now Handing) (fs Followers, recent *grains.Set, err er
 	return fs, recent, nil
 }
 
-// checkSum holds what is left behind the sets against all that came before. A lost bit would keep a changed block out of backups.
+// verifyChecksum verifies the CRC that follows the sets. A lost bit would keep a changed block out of backups.
 func (b *Bequest) checkSum(rest io.Reader) error {
 	want, err := io.ReadAll(io.LimitReader(rest, crc32.Size+1))
 	if err != nil || len(want) == 0 {

@@ -1,7 +1,9 @@
-// Package views is the daemon's side of frozen views: the socket, and the memory of what has changed since a view.
+// Package views is the daemon's side of frozen views. server.go serves the socket, followers.go tracks what has changed
+// since a view, and handover.go passes that on to the next daemon.
 //
-// The daemon does little for a view, so that a view cannot harm a volume. It sends the owner each block before its first
-// overwrite. The owner keeps the scratch file, reads the disks itself, and serves whoever wants the data (internal/view).
+// The daemon does little for a view, so that a view cannot harm a volume. It sends the owner each block before its
+// first overwrite. The owner keeps the scratch file, reads the disks itself, and serves whoever wants the data
+// (internal/view).
 package views
 
 import (
@@ -82,7 +84,7 @@ func Listen(runDir string, daemon Daemon) (*net.UnixListener, error) {
 	return l, nil
 }
 
-// serve is the life of one connection. It has nobody to tell if that connection fails, because only the owner cares.
+// serve handles one connection. It logs no failure of that connection, because only the owner cares.
 func serve(c *net.UnixConn, daemon Daemon) {
 	defer c.Close()
 	in := bufio.NewReader(c)
