@@ -81,7 +81,7 @@ type Keep = model.Keep
 // Options describe one backup.
 type Options struct {
 	Resource string
-	Node     string // The name of this node, which is stored with the state.
+	Node     string // The name of this node, which is stored with the backup.
 	Place    Place
 
 	Keep    *Keep // If not nil, it replaces the destination's retention policy.
@@ -101,7 +101,7 @@ type Options struct {
 	Memory   string // If not empty, it is the root of the state files in which this node records those IDs.
 	Anew     bool
 
-	Attachments map[string][]byte // These small files are stored with the state.
+	Attachments map[string][]byte // These small files are stored with the backup.
 
 	Scratch      string // This and ScratchLimit are as in view.Options.
 	ScratchLimit int64

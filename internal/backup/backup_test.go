@@ -36,7 +36,7 @@ func must(t failer, err error) {
 	}
 }
 
-// expectQEMUReads has qemu-img check every image of the folder, and compare a state with what it was made from.
+// expectQEMUReads has qemu-img check every image of the folder, and compare a backup with what it was made from.
 func expectQEMUReads(t failer, p Place, name string, want map[int]content) {
 	t.Helper()
 	layers, _ := filepath.Glob(p.Path + "/layers/*.qcow2")
@@ -57,7 +57,7 @@ func expectQEMUReads(t failer, p Place, name string, want map[int]content) {
 	}
 }
 
-// Whatever happens to the volumes, each state that is kept has what they had at its instant, for us and for QEMU.
+// Whatever happens to the volumes, each backup that is kept has what they had at its instant, for us and for QEMU.
 //
 //urbd:long [2-5]
 func TestStatesAreWhatTheVolumesWere(t *testing.T) {
@@ -266,7 +266,7 @@ func TestStateThatWasWrittenToCanBeMadeAgain(t *testing.T) {
 	n.backUp(t, p)
 	expectState(t, p, name, stored)
 
-	must(t, os.RemoveAll(p.Path+"/"+name)) // It is no longer the newest state, and so is gone for good.
+	must(t, os.RemoveAll(p.Path+"/"+name)) // It is no longer the newest backup, and so is gone for good.
 	n.hasQuorum = false
 	_, err := n.try(p)
 	if layers, _ := filepath.Glob(p.Path + "/layers/*.qcow2"); err == nil || len(layers) != 1 {
@@ -296,7 +296,7 @@ func TestCopiedFolderIsReadOnce(t *testing.T) {
 	expectState(t, copied, "", n.snapshot())
 }
 
-// A restore may take longer than the folder keeps its state. So may a program that has the state open with QEMU's locks.
+// A restore may take longer than the folder keeps its backup. So may a program that has the backup open with QEMU's locks.
 func TestStateInUseStays(t *testing.T) {
 	n, p := newNode(8*mib), Place{Path: t.TempDir()}
 	round := func() Result {

@@ -30,10 +30,10 @@ type Place struct {
 	isUnattended bool // It is restic.Repository.IsUnattended.
 }
 
-// IsLocalFolder reports whether the place is a folder without a host.
+// IsLocalFolder reports whether the destination is a folder without a host.
 func (p Place) IsLocalFolder() bool { return p.Host == "" && p.Restic == "" }
 
-// Kind returns what messages call the place.
+// Kind returns what messages call the destination.
 func (p Place) Kind() string {
 	if p.Restic != "" {
 		return "repository"
@@ -97,7 +97,7 @@ func (p Place) explain(err error) error {
 	return fmt.Errorf("%s: %w", p, err)
 }
 
-// A Reader reads one state.
+// A Reader reads one backup.
 type Reader interface {
 	stateReader
 
@@ -143,7 +143,7 @@ func (p Place) connect(ctx context.Context, stderr io.Writer, first func(*link.C
 	return c, nil
 }
 
-// Open opens the state that has a name or a number, or with "" the newest one. ssh writes its messages to stderr.
+// Open opens the backup that has a name or a number, or with "" the newest one. ssh writes its messages to stderr.
 func (p Place) Open(ctx context.Context, state string, stderr io.Writer) (Reader, error) {
 	if p.Restic != "" {
 		repository, err := p.repository(stderr, nil)

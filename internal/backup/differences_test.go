@@ -74,7 +74,7 @@ func differencesOf(t *testing.T, p Place, state, base string, present presentVol
 	return blocks, err
 }
 
-// Both ways find just the blocks that differ, between any two states, while layers are merged and the volume grows.
+// Both ways find just the blocks that differ, between any two backups, while layers are merged and the volume grows.
 func TestDifferencesAreExact(t *testing.T) {
 	nearAndFar(t, func(t *testing.T, p Place) {
 		n, dice, states := newNode(3*mib+512), rand.New(rand.NewPCG(1, 2)), map[string]content{}
@@ -104,7 +104,7 @@ func TestDifferencesAreExact(t *testing.T) {
 				}
 				for _, way := range []string{base, ""} {
 					var want []int64
-					if way == "" { // Nothing is read behind the state's end.
+					if way == "" { // Nothing is read behind the backup's end.
 						present.size = state.size
 					} else {
 						present = states[base]

@@ -7,7 +7,7 @@ import (
 	"github.com/urbd/urbd/internal/backup/block"
 )
 
-// Without its holes, a program that copies a stored state would read all of a thin volume.
+// Without its holes, a program that copies a stored backup would read all of a thin volume.
 func TestStateTellsItsHoles(t *testing.T) {
 	nearAndFar(t, func(t *testing.T, p Place) {
 		const blocks = 1 << 28

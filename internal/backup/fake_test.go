@@ -283,7 +283,7 @@ func (n *node) backUp(t failer, p Place, changes ...func(*Options)) Result {
 
 func keep(k Keep) func(*Options) { return func(o *Options) { o.Keep = &k } }
 
-// expectState compares a state with what it was made from.
+// expectState compares a backup with what it was made from.
 func expectState(t failer, p Place, name string, want map[int]content) {
 	t.Helper()
 	r, err := p.Open(context.Background(), name, nil)

@@ -30,7 +30,7 @@ func TestBackupGoesOnBehindAStateThatIsAhead(t *testing.T) {
 					t.Errorf("--force has pinned %q", r.Pinned)
 				}
 				for range 2 {
-					// The removed node is refused also before the first new state, and where it follows that by its generation.
+					// The removed node is refused also before the first new backup, and where it follows that by its generation.
 					if lost.now = last.now; holder == model.GivenUp {
 						if _, err := lost.try(p); !errors.Is(err, ErrForeign) {
 							t.Errorf("the removed node gets %v", err)

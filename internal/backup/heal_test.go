@@ -11,7 +11,7 @@ import (
 	"github.com/urbd/urbd/internal/backup/model"
 )
 
-// rot changes a block in a layer, wherever it is there.
+// corruption changes a block in a layer, wherever it is there.
 func rot(t *testing.T, path string, content []byte) {
 	b, err := os.ReadFile(path)
 	must(t, err)
@@ -34,7 +34,7 @@ func TestNextBackupHeals(t *testing.T) {
 		}
 		expectState(t, p, "", n.snapshot())
 
-		// This block rots after the folder was looked at, so only the read-back finds it.
+		// This block becomes corrupt after the folder was looked at, so only the read-back finds it.
 		hasRotted := false
 		r := n.backUp(t, p, func(o *Options) {
 			n.write(0, 20, 1)

@@ -15,7 +15,7 @@ import (
 	"github.com/urbd/urbd/internal/kept"
 )
 
-// This file lets a node notice that states have vanished from a repository, or that it is damaged.
+// This file lets a node notice that backups have vanished from a repository, or that it is damaged.
 
 // memory returns where this node keeps its records of the repository. They belong to the resource that has it as its
 // saved destination, or else to a resource without one that this node has backed up there.

@@ -29,7 +29,7 @@ func hasPassword(keys farcopy.Keys) bool {
 }
 
 // readKeys returns keys with what two files set, either of which may be "". As for restic, an option counts before a variable, so
-// the place and passwordFile count before the repository and the password that envFile names.
+// the destination and passwordFile count before the repository and the password that envFile names.
 func readKeys(keys farcopy.Keys, location, passwordFile, envFile string) (_ farcopy.Keys, err error) {
 	password := farcopy.Keys{Password: keys.Password}
 	if i := slices.IndexFunc(keys.Env, isCommandSetting); i >= 0 {
@@ -92,7 +92,7 @@ func storeSettings(variables []envfile.Variable, path string) (env []string, _ e
 	return env, nil
 }
 
-// restLogin returns the login in the URL of a REST repository, if location is on the same server. A place cannot have a login.
+// restLogin returns the login in the URL of a REST repository, if location is on the same server. A destination cannot have a login.
 func restLogin(repository, location string) []string {
 	parse := func(text string) *url.URL {
 		address, isREST := strings.CutPrefix(text, "rest:")

@@ -8,7 +8,7 @@ import (
 	"github.com/urbd/urbd/internal/view"
 )
 
-// Whatever happens during the first pass, the state is the volume at the instant of the second view.
+// Whatever happens during the first pass, the backup is the volume at the instant of the second view.
 func TestSecondPass(t *testing.T) {
 	for name, c := range map[string]struct {
 		meanwhile     func(*node)
@@ -83,7 +83,7 @@ func TestDoubtDuringTheFirstPass(t *testing.T) {
 	expectState(t, p, "", stored)
 }
 
-// The other disk has rotted where this one and the folder have a hole.
+// The other disk is corrupt where this one and the folder have a hole.
 func TestDoubtedHoleIsNoDifference(t *testing.T) {
 	n, p := newNode(mib), Place{Path: t.TempDir()}
 	n.write(0, 200, 9)

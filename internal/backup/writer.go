@@ -13,7 +13,7 @@ import (
 	"github.com/urbd/urbd/internal/view"
 )
 
-// A writer adds one state to a place of any kind. Its methods are those of folder.Writer, except that Store takes a whole view.
+// A writer adds one backup to a destination of any kind. Its methods are those of folder.Writer, except that Store takes a whole view.
 type writer interface {
 	Status() model.Status
 	Verify(context.Context, model.Progress) error

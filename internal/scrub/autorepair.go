@@ -23,8 +23,8 @@ type mends struct {
 	last      scrubbed.Block // A scrub and MendAside often meet at one block, which is saved only once.
 
 	mu         sync.Mutex
-	aside      tally // What MendAside has mended since the job's last report.
-	cannotSave bool  // The last rotten copy could not be saved, and the log says so.
+	aside      tally // What MendAside has repaired since the job's last report.
+	cannotSave bool  // The last corrupt copy could not be saved, and the log says so.
 }
 
 func newMends() mends {
@@ -77,7 +77,7 @@ func (k *Keeper) MendAside(ctx context.Context, volume uint32, b mend.Block) (me
 	return outcome, err
 }
 
-// awaitMendAside returns when a mend that is under way has been counted.
+// awaitMendAside returns when a repair that is under way has been counted.
 func (k *Keeper) awaitMendAside(ctx context.Context) error {
 	err := take(ctx, k.mends.asideTurn)
 	if err == nil {
@@ -116,7 +116,7 @@ func (k *Keeper) mend(ctx context.Context, volume uint32, copies mend.Volume, b 
 	return outcome, nil
 }
 
-// takeMendNote counts a block of our disk that was mended. It does not block.
+// takeMendNote counts a block of our disk that was repaired. It does not block.
 func (k *Keeper) takeMendNote(n Note) {
 	if n.MendedRot != nil {
 		k.countMend(*n.MendedRot, Faults{Rotten: 1})

@@ -20,7 +20,7 @@ import (
 const (
 	// backfillAfter leaves the disks to a failover, and to the services that start after it.
 	learnAfter = 3 * time.Second
-	// roundEvery keeps the learner from chasing a block that is written again and again.
+	// roundEvery keeps the backfiller from chasing a block that is written again and again.
 	roundEvery = 30 * time.Second
 	// After each read of a region's index, a survey pauses for surveyRest times as long as that read has taken.
 	surveyRest = 4
@@ -85,17 +85,17 @@ type learner struct {
 	due    chan struct{} // The disk lacks something new, or the chance has changed.
 	latest chance        // Keeper.mu guards it.
 
-	// These belong to the learner's goroutine.
+	// These belong to the backfiller's goroutine.
 	chance   chance          // That of the last round.
 	tried    pageSet         // The pages that were left since the last retry.
 	compared pageSet         // The pages that were compared since then.
 	suspects map[uint64]bool // The pages that have yet to be compared.
 	retryAt  time.Time
 	retries  int       // The number of retries since the chance last changed. It sets the delay before retryAt.
-	workedAt time.Time // When the last round began that had a page to learn.
+	workedAt time.Time // When the last round began that had a page to backfill.
 }
 
-// steerLearning gives each disk with checksums its learner, and tells it of changes.
+// steerLearning gives each disk with checksums its backfiller, and tells it of changes.
 func (k *Keeper) steerLearning(ctx context.Context, view *View) {
 	l := &k.learning
 	l.pacer.takeRates(view)
@@ -125,7 +125,7 @@ func (k *Keeper) steerLearning(ctx context.Context, view *View) {
 func (k *Keeper) SumsLack(volume uint32) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if s := k.learning.learners[volume]; s != nil { // A learner that begins later surveys the disk anyway.
+	if s := k.learning.learners[volume]; s != nil { // A backfiller that begins later surveys the disk anyway.
 		s.wake()
 	}
 }

@@ -57,7 +57,7 @@ func isSameJob(a, b control.ScrubOptions) bool {
 	return a.Repair == b.Repair && (a.Keep == nil) == (b.Keep == nil) && (a.Keep == nil || *a.Keep == *b.Keep)
 }
 
-// newScrub returns the next scrub or errand. Its ID is above those of both kinds, because it names the files of saved blocks.
+// newScrub returns the next scrub or one-off job. Its ID is above those of both kinds, because it names the files of saved blocks.
 func newScrub(all control.Scrubs, o control.ScrubOptions, node uint8) *control.Scrub {
 	now := time.Now().Unix()
 	s := &control.Scrub{ID: uint64(now), Node: node, Options: o, State: control.ScrubRunning, Begun: now, Saved: all.LastSaved()}

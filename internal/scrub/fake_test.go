@@ -45,7 +45,7 @@ type cluster struct {
 	primaries uint32
 	up        uint32
 	read      uint64                                 // The bytes of all looks for digests.
-	meddle    func(look.Request) (*look.Result, int) // It may answer a look, or say how many disks stay out of it.
+	meddle    func(look.Request) (*look.Result, int) // It may answer a comparison, or say how many disks stay out of it.
 
 	afterView atomic.Pointer[func()] // It runs once, before the first node gets a view that has been taken.
 }
@@ -70,7 +70,7 @@ func newCluster(t *testing.T, size, filled uint64) *cluster {
 	return c
 }
 
-// change changes the cluster, and tells all keepers.
+// change changes the cluster, and tells all managers.
 func (c *cluster) change(do func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -107,7 +107,7 @@ func (c *cluster) begin(i uint8, o control.ScrubOptions) {
 	}
 }
 
-// await waits until a node knows a scrub or an errand in some state.
+// await waits until a node knows a scrub or a one-off job in some state.
 func (c *cluster) await(i uint8, which slot, state control.ScrubState) *control.Scrub {
 	c.t.Helper()
 	for limit := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {

@@ -19,8 +19,8 @@ import (
 
 // Faults are those of one disk, since its meta data were made.
 type Faults struct {
-	Rotten      uint64 `json:"rotten,omitempty"`       // The mended blocks that had wrong data.
-	Unreadable  uint64 `json:"unreadable,omitempty"`   // The mended blocks that could not be read.
+	Rotten      uint64 `json:"rotten,omitempty"`       // The repaired blocks that had wrong data.
+	Unreadable  uint64 `json:"unreadable,omitempty"`   // The repaired blocks that could not be read.
 	DamagedSums uint64 `json:"damaged-sums,omitempty"` // The blocks of the checksums themselves that were damaged.
 	Last        int64  `json:"last"`                   // When one of the counts has grown, in seconds since 1970.
 }

@@ -34,7 +34,7 @@ var errManyDiffer = fmt.Errorf("more than %d blocks differ", manyBlocks)
 type job struct {
 	k        *Keeper
 	begunAs  *control.Scrub
-	mayWrite bool // This node is the only Primary. The keeper begins another job when that changes.
+	mayWrite bool // This node is the only Primary. The manager begins another job when that changes.
 	pacer    *pacer
 	cancel   context.CancelFunc
 	ended    chan struct{}

@@ -32,7 +32,7 @@ func checkKeepPart(view *View, part control.ScrubKeepPart, primary uint8) error 
 	return nil
 }
 
-// keepPart mends all blocks of the range. It counts them as a repair does.
+// keepPart repairs all blocks of the range. It counts them as a repair does.
 func (j *job) keepPart(ctx context.Context) error {
 	part := *j.s.Options.KeepPart
 	v, _ := j.view.volume(part.Volume)

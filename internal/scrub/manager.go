@@ -48,7 +48,7 @@ type Keeper struct {
 	early    map[uint8]*control.Scrub // The complete scrub that a peer has sent, while it is ahead of the latest one.
 }
 
-// NewKeeper returns a keeper that does nothing until Run is called.
+// NewKeeper returns a manager that does nothing until Run is called.
 func NewKeeper(res Resource, home *kept.Home, turn Turn, log zerolog.Logger) *Keeper {
 	k := &Keeper{res: res, log: log, many: manyBlocks, mends: newMends(), faults: faultBook{home: home, log: log, volumes: map[uint32]diskFaults{}},
 		learning: learning{turn: turn, pacer: &pacer{latencies: res.Latencies}, learners: map[uint32]*learner{}},
@@ -112,7 +112,7 @@ func (k *Keeper) shown(view *View) control.Scrubs {
 	return all
 }
 
-// Run does the keeper's work until ctx ends. It begins with the first Wake.
+// Run does the manager's work until ctx ends. It begins with the first Wake.
 func (k *Keeper) Run(ctx context.Context) {
 	k.Keeper.Run(ctx)
 	k.endJob()

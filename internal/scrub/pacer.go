@@ -12,7 +12,7 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file says when the next look may begin: it keeps the rate that the options set, and gives way to applications.
+// This file says when the next comparison may begin: it keeps the rate that the options set, and gives way to applications.
 
 const (
 	// sampleEvery is how often the latencies are fetched from the engine at most.
@@ -32,8 +32,8 @@ type pacer struct {
 	volumes []Volume  // They have the rates.
 	waiting []*waiter // In the order of their offsets.
 	running int
-	endedAt time.Time // When a look has ended last.
-	dueAt   time.Time // When the rate allows the next look.
+	endedAt time.Time // When a comparison has ended last.
+	dueAt   time.Time // When the rate allows the next comparison.
 
 	courtesy   courtesy
 	isSampling bool
@@ -41,7 +41,7 @@ type pacer struct {
 	sampledAt  time.Time
 }
 
-// waiter is a look that has not begun.
+// waiter is a comparison that has not begun.
 type waiter struct {
 	sector unit.Sector
 	due    chan struct{} // It is the first one, and may be able to begin.
@@ -142,7 +142,7 @@ func (p *pacer) sample(ctx context.Context) {
 	counts, err := p.latencies(ctx)
 	p.mu.Lock()
 	if p.isSampling = false; err != nil {
-		return // The look is going to meet the same error.
+		return // The comparison is going to meet the same error.
 	}
 	now := time.Now()
 	if !p.sampledAt.IsZero() {

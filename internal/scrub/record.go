@@ -14,7 +14,7 @@ import (
 // Note is the message that a manager sends to a peer. It has at most one scrub.
 type Note struct {
 	control.Scrubs
-	// These two name a volume in which a block of the receiver's disk was mended, because it was wrong or unreadable.
+	// These two name a volume in which a block of the receiver's disk was repaired, because it was wrong or unreadable.
 	MendedRot        *uint32 `json:"mended-rot,omitempty"`
 	MendedUnreadable *uint32 `json:"mended-unreadable,omitempty"`
 	// IsHello says that the sender has just met the receiver, and wants to be told everything.

@@ -99,7 +99,7 @@ func (j *job) nextSuspect(p control.ScrubPlace, end uint64) uint64 {
 type reader struct {
 	volume      Volume
 	copies      mend.Volume
-	leastCopies int                                           // So many disks have to agree before one learns a checksum.
+	leastCopies int                                           // So many disks have to agree before one backfills a checksum.
 	nextSuspect func(p control.ScrubPlace, end uint64) uint64 // It is nil in the first pass.
 	out         chan chan stretch                             // In the order of their offsets.
 	tasks       sync.WaitGroup
@@ -222,7 +222,7 @@ func countBlocks(parts []mend.Block, meets func(mend.Block) bool) uint64 {
 // mostTries is how often a block is compared again that keeps changing.
 const mostTries = 4
 
-// mendAll mends what a policy allows, and returns the blocks that are left.
+// mendAll repairs what a policy allows, and returns the blocks that are left.
 func (j *job) mendAll(ctx context.Context, volume uint32, blocks []mend.Block, policy mend.Policy) (left []mend.Block, err error) {
 	var done []mend.Block
 	for _, b := range blocks {
@@ -257,7 +257,7 @@ func (j *job) count(mended tally) {
 	j.s.Checksums.MendedOn |= mended.rottenOn
 }
 
-// mendBlock mends one block. If the block has changed meanwhile, it is compared again.
+// mendBlock repairs one block. If the block has changed meanwhile, it is compared again.
 func (j *job) mendBlock(ctx context.Context, volume uint32, b mend.Block, policy mend.Policy, tries int) (left []mend.Block, isMended bool, err error) {
 	copies := j.copies(volume)
 	outcome, err := j.k.mend(ctx, volume, copies, b, policy)

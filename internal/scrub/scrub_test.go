@@ -182,7 +182,7 @@ func TestOneScrubAtATime(t *testing.T) {
 	}
 }
 
-// The keeper has last seen its node as Primary. The repair comes after the demotion, so it only reports.
+// The manager has last seen its node as Primary. The repair comes after the demotion, so it only reports.
 func TestCommandOvertakesTheKeepersView(t *testing.T) {
 	inCluster(t, mib, mib, func(t *testing.T, c *cluster) {
 		synctest.Wait()
@@ -244,7 +244,7 @@ func TestEachScrubFitsIntoANote(t *testing.T) {
 	}
 }
 
-// An application has 5,000 requests a second answered. A look takes a millisecond, and makes some of them late.
+// An application has 5,000 requests a second answered. A comparison takes a millisecond, and makes some of them late.
 func TestCourtesy(t *testing.T) {
 	for _, x := range []struct {
 		latePerLook uint64

@@ -42,7 +42,7 @@ const (
 	leastRequests = 200
 	// longestYield ends a pause whatever the account says. The machine may be slow for other reasons than the scrub.
 	longestYield = 2 * time.Second
-	growEvery    = 32 // So many samples have to go well before one more look runs at a time.
+	growEvery    = 32 // So many samples have to go well before one more comparison runs at a time.
 
 	// The usual latency is measured in a pause, which ends after so many requests or so much time.
 	measureEvery    = 5 * time.Second
@@ -63,11 +63,11 @@ type courtesy struct {
 	measuredAt time.Time // When the last pause for a measurement began.
 	measured   float64   // The undisturbed requests since then.
 
-	extra int // How many looks beyond the first may run at a time.
+	extra int // How many comparisons beyond the first may run at a time.
 	good  int
 }
 
-// allowed returns how many looks may run at a time.
+// allowed returns how many comparisons may run at a time.
 func (c *courtesy) allowed(now time.Time) int {
 	switch {
 	case now.Sub(c.requestAt) > idleAfter:

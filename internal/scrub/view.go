@@ -14,7 +14,7 @@ import (
 	"github.com/urbd/urbd/replication/checksum"
 )
 
-// This file has what a keeper sees of its resource.
+// This file has what a manager sees of its resource.
 
 // Resource is what a Keeper needs from the daemon.
 type Resource interface {
@@ -74,7 +74,7 @@ func (v *View) isOnlyPrimary() bool { return v.Primaries == nodeSet(v.Self) }
 
 func (v *View) reaches(node uint8) bool { return (v.Connected|nodeSet(v.Self))&nodeSet(node) != 0 }
 
-// runner returns the node that is responsible for a scrub. An errand stays on the node that was Primary when it was given.
+// runner returns the node that is responsible for a scrub. A one-off job stays on the node that was Primary when it was given.
 func (v *View) runner(s *control.Scrub) uint8 {
 	if primary, ok := v.onlyPrimary(); ok && !s.Options.IsErrand() {
 		return primary

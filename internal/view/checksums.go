@@ -60,7 +60,7 @@ func (k *keptRot) sumAt(offset int64) checksum.Sum {
 	return k.sums[offset]
 }
 
-// replaceRotten replaces those blocks of a range that do not fit their checksums. p and sums begin at offset.
+// replaceRotten replaces those blocks of a range that do not match their checksums. p and sums begin at offset.
 func (v *volume) replaceRotten(p []byte, offset int64, sums protocol.Sums, r Range) error {
 	for at := r.Offset - r.Offset%blockSize; at < r.End() && at+blockSize <= v.size; at += blockSize {
 		if err := v.replaceIfRotten(p[at-offset:][:blockSize], at, sums.Of((at-offset)/blockSize)); err != nil {

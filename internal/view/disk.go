@@ -19,7 +19,7 @@ import (
 var (
 	// ErrMended says that the block has since been written again from another copy. A new view can read it.
 	ErrMended = errors.New("the bad sector has been repaired meanwhile, so repeat the command")
-	// ErrUnreadable says that it could not be mended.
+	// ErrUnreadable says that it could not be repaired.
 	ErrUnreadable = errors.New("the disk has a bad sector")
 )
 

@@ -50,7 +50,7 @@ func (v *volume) ReadAt(p []byte, offset int64) (int, error) {
 	return len(p), nil
 }
 
-// readBlocks reads the whole blocks that a range touches, because only those can be held against their checksums.
+// readBlocks reads the whole blocks that a range touches, because only those can be verified against their checksums.
 func (v *volume) readBlocks(p []byte, offset int64) error {
 	wanted := Range{offset, int64(len(p))}
 	first, end := offset-offset%blockSize, min(blockEnd(wanted.End()), v.size)

@@ -40,7 +40,7 @@ func TestBackup_StoresOnlyChanges(t *testing.T) {
 	}
 	adm(t, beta, "", "backup --check r0 "+folder+" --state 6", 0, "every block")
 	adm(t, beta, "", "backup --list "+folder, 0, "Z-7  r0        beta", "--keep-last 3")
-	// A new rule asks before it removes states.
+	// A new retention policy asks before it removes backups.
 	before := statesIn(t, beta, folder)
 	adm(t, beta, "", "--dry-run backup r0 "+folder+" --keep-monthly 12", 0, before[1].Name, before[2].Name)
 	adm(t, beta, "no\n", "backup r0 "+folder+" --keep-monthly 12", 1, before[2].Name, "nothing was changed")

@@ -29,7 +29,7 @@ type rotLab struct {
 	next    int64 // The still blocks below this one have been damaged before.
 }
 
-// Blocks rot below either of two disks, and nobody is ever given one of them.
+// Blocks become corrupt below either of two disks, and nobody is ever given one of them.
 func TestRotBelowEitherOfTwoDisks(t *testing.T) {
 	l := &rotLab{t: t, still: noise(1, stillBytes), load: native.Load{Span: loadBytes}}
 	l.Cluster = native.New(t, native.Options{Nodes: []string{"alpha", "beta", "gamma"}, Diskless: []string{"gamma"}, DiskMB: 264, Checksums: true,
@@ -123,7 +123,7 @@ func (l *rotLab) crash(n *native.Node) {
 	l.promote(l.primary)
 }
 
-// rot damages the next still blocks of a node, but not their neighbours.
+// corruption damages the next still blocks of a node, but not their neighbours.
 func (l *rotLab) rot(n *native.Node, count int) (offsets []int64) {
 	for range count {
 		l.next += 2

@@ -8,7 +8,7 @@ import (
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-// rot changes a block of a node's lower disk behind its daemon's back.
+// corruption changes a block of a node's lower disk behind its daemon's back.
 func rot(t *testing.T, n *native.Node, at int64) {
 	t.Helper()
 	f, err := os.OpenFile(n.Disk(0).Path, os.O_WRONLY|os.O_SYNC, 0)

@@ -96,7 +96,7 @@ func expectStart(t testing.TB, path string, want []byte) {
 	}
 }
 
-// expectNewest has qemu-img compare the first volume of a folder's newest state with some data.
+// expectNewest has qemu-img compare the first volume of a folder's newest backup with some data.
 func expectNewest(t testing.TB, n *native.Node, folder string, want []byte) {
 	t.Helper()
 	states := statesIn(t, n, folder)

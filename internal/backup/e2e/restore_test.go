@@ -15,7 +15,7 @@ import (
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-// backedUp returns a pair with two volumes and a spare disk, whose first node is Primary. The folder's one state has want, and
+// backedUp returns a pair with two volumes and a spare disk, whose first node is Primary. The folder's one backup has want, and
 // the volumes have been overwritten since.
 func backedUp(t *testing.T) (c *native.Cluster, folder string, want [2][]byte) {
 	c, folder = native.New(t, native.Options{Volumes: 2, Spare: 1, DiskMB: 16}), t.TempDir()+"/r0"

@@ -22,7 +22,7 @@ func TestRestore_WritesOnlyWhatDiffers(t *testing.T) {
 	adm(t, c.Nodes[1], "", "backup r0 "+folder, 0)
 	change := func() {
 		write(t, c, 0, 5*block, noise(2, block))
-		write(t, c, 1, 9*mib, noise(3, 2*block)) // The state has zeroes there.
+		write(t, c, 1, 9*mib, noise(3, 2*block)) // The backup has zeroes there.
 	}
 	restore := "urbdadm restore vault:" + folder + " r0 --yes"
 	for line, written := range map[string]string{

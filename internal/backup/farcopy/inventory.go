@@ -22,7 +22,7 @@ type InventoryFile[Inventory any] struct {
 
 // Findings say what was wrong with a repository when this node last listed it.
 type Findings struct {
-	Vanished   []string `json:"vanished,omitempty"`   // These states are gone, and urbd has not removed them.
+	Vanished   []string `json:"vanished,omitempty"`   // These backups are gone, and urbd has not removed them.
 	Unreadable string   `json:"unreadable,omitempty"` // It names the snapshot files that restic cannot load.
 	Doubt      string   `json:"doubt,omitempty"`      // The corruption for which the repository refuses new backups.
 	OpenError  string   `json:"open-error,omitempty"` // Why the keys of this node do not open the repository, although the store answers.

@@ -315,7 +315,7 @@ func (c *catalog) dropLayer(name string) {
 	c.Layers = slices.DeleteFunc(c.Layers, func(l layer) bool { return l.Name == name })
 }
 
-// usedLayers returns the layers that are the top of a state's volume or of a first copy.
+// usedLayers returns the layers that are the top of a backup's volume or of a first backup.
 func (c *catalog) usedLayers() map[string]bool {
 	used := map[string]bool{}
 	for _, s := range c.States {

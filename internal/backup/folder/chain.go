@@ -14,7 +14,7 @@ import (
 // longestChain limits a chain, so that images whose backing files form a cycle cannot make a reader loop.
 const longestChain = 2 * model.MaxStates
 
-// A chain is the layers of one volume of a state, from the top to the base.
+// A chain is the layers of one volume of a backup, from the top to the base.
 type chain []*layerFiles
 
 func openChain(dir *confined.Dir, top string) (c chain, _ error) {

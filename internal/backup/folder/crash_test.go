@@ -56,7 +56,7 @@ func openDir(path string) *confined.Dir {
 	return dir
 }
 
-// store adds a state as a sender does. If stopAt is not 0, the sender goes away before that block.
+// store adds a backup as a sender does. If stopAt is not 0, the sender goes away before that block.
 func store(dir *confined.Dir, c content, at time.Time, keep model.Keep, stopAt int64) (err error) {
 	w, err := NewWriter(dir)
 	if err != nil {
@@ -97,7 +97,7 @@ func store(dir *confined.Dir, c content, at time.Time, keep model.Keep, stopAt i
 	return err
 }
 
-// readVisible reads a state by its head alone, as another program would.
+// readVisible reads a backup by its head alone, as another program would.
 func readVisible(dir *confined.Dir, name string) (c content, _ error) {
 	head, err := dir.Open(name + "/volume0.qcow2")
 	if err != nil {
@@ -141,7 +141,7 @@ func qemuCompares(head string, c content) error {
 	return errors.Join(buildFile(raw, changes), qemu("compare", "-F", "raw", head, raw))
 }
 
-// checkWhole demands that each visible state has what was stored at its time, and that the catalog lists only such states.
+// checkWhole demands that each visible backup has what was stored at its time, and that the catalog lists only such backups.
 // The newest one must not be older than promised.
 func checkWhole(path string, made map[time.Time]content, promised time.Time, withQEMU bool) error {
 	dir := openDir(path)
@@ -224,8 +224,8 @@ func TestPowerCutAtEveryStep(t *testing.T) {
 		stopAt  int64
 	}{
 		{first, model.Keep{Last: 9}, 33},
-		{first.with(2, 31, 1), model.Keep{Last: 9}, 0},                // The first copy goes on, and a part of it has changed.
-		{first.with(3, 63, 2).with(0, 30, 1), model.Keep{Last: 9}, 0}, // This state is merged into the base.
+		{first.with(2, 31, 1), model.Keep{Last: 9}, 0},                // The first backup goes on, and a part of it has changed.
+		{first.with(3, 63, 2).with(0, 30, 1), model.Keep{Last: 9}, 0}, // This backup is merged into the base.
 		{grown, model.Keep{Last: 2}, 0},
 		{shrunk, model.Keep{Last: 1}, 0},
 	}
@@ -240,7 +240,7 @@ func TestPowerCutAtEveryStep(t *testing.T) {
 	var promised time.Time
 	dir.Observe = func(c confined.Change) {
 		c.Data = bytes.Clone(c.Data)
-		// No state depends on a lease, and a folder that was just synced has nothing to lose.
+		// No backup depends on a lease, and a folder that was just synced has nothing to lose.
 		isRepeated := len(steps) > 0 && c.Op == confined.Sync && steps[len(steps)-1].Op == c.Op && steps[len(steps)-1].Name == c.Name
 		if !isRepeated && !leaseName().MatchString(c.Name) {
 			steps = append(steps, step{c, promised})
@@ -288,7 +288,7 @@ func TestPowerCutAtEveryStep(t *testing.T) {
 	t.Logf("%d steps have left %d folders", len(steps), folders)
 }
 
-// A far copy makes states for years, and must keep a bounded number that reach back as far as the rule says.
+// A far copy makes backups for years, and must keep a bounded number that reach back as far as the retention policy says.
 func TestKeep(t *testing.T) {
 	keep := model.Keep{Last: 2, Hourly: 2, Daily: 3, Weekly: 2, Monthly: 2}
 	var states []model.State

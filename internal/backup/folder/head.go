@@ -36,7 +36,7 @@ type record struct {
 	Attachments map[string][]byte `json:"attachments,omitempty"`
 }
 
-// dirOf returns the folder that has the heads of a state.
+// dirOf returns the folder that has the heads of a backup.
 func dirOf(dir *confined.Dir, s *model.State) string {
 	if s.Renamed != "" && dir.Lacks(s.Name()) {
 		return s.Renamed
@@ -44,7 +44,7 @@ func dirOf(dir *confined.Dir, s *model.State) string {
 	return s.Name()
 }
 
-// readAttachments returns nil for a state that 0.4 has stored.
+// readAttachments returns nil for a backup that 0.4 has stored.
 func readAttachments(dir *confined.Dir, s *model.State) (map[string][]byte, error) {
 	var r record
 	path := dirOf(dir, s) + "/" + recordFile
@@ -59,7 +59,7 @@ func readAttachments(dir *confined.Dir, s *model.State) (map[string][]byte, erro
 	return r.Attachments, nil
 }
 
-// publish makes the folder of a state whose layers are durable.
+// publish makes the folder of a backup whose layers are durable.
 func (c *catalog) publish(dir *confined.Dir, s *model.State, attachments map[string][]byte) error {
 	s.Attached = len(attachments)
 	text, err := recordKind.Encode(record{c.ID, c.Keep, model.State{Number: s.Number, Source: s.Source, Changed: s.Changed, Attached: s.Attached}, attachments})
@@ -97,7 +97,7 @@ func withdraw(dir *confined.Dir, name string) (string, error) {
 	return spare, dir.Sync(".")
 }
 
-// heads are the open heads of a state.
+// heads are the open heads of a backup.
 type heads []*confined.File
 
 func (h heads) close() {
@@ -108,7 +108,7 @@ func (h heads) close() {
 
 var errInUse = errors.New("the backup is in use")
 
-// lockHeads checks that the heads of a state are unchanged, and locks them. A state is removed only under exclusive locks.
+// lockHeads checks that the heads of a backup are unchanged, and locks them. A backup is removed only under exclusive locks.
 func lockHeads(dir *confined.Dir, s *model.State, isExclusive bool) (h heads, err error) {
 	defer func() {
 		if err != nil {

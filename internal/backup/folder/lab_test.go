@@ -68,7 +68,7 @@ func (l *lab) nameOf(number int) string {
 	return s.Name()
 }
 
-// restore compares a state with what it was made from. Wrong data end the test.
+// restore compares a backup with what it was made from. Wrong data end the test.
 func (l *lab) restore(s model.State) error {
 	l.Helper()
 	r, err := NewReader(l.dir, s.Name())
@@ -93,7 +93,7 @@ func (l *lab) restore(s model.State) error {
 	return err
 }
 
-// expect demands the numbers of the listed states. Those that are damaged are negative, and all others have to restore.
+// expect demands the numbers of the listed backups. Those that are damaged are negative, and all others have to restore.
 func (l *lab) expect(want ...int64) {
 	l.Helper()
 	var got []int64
@@ -139,7 +139,7 @@ func (l *lab) hide() {
 	l.must(c.write(l.dir))
 }
 
-// placeOf returns the layer and the offset at which a state has a block.
+// placeOf returns the layer and the offset at which a backup has a block.
 func (l *lab) placeOf(state, number int64) (in layer, at int64) {
 	l.Helper()
 	layers, err := openChain(l.dir, l.catalog().state(state).Volumes[0].Layer)

@@ -108,7 +108,7 @@ func (w *Writer) isAsLeft(layers ...*layer) bool {
 	})
 }
 
-// freeHidden punches the blocks that a layer above hides out of a layer. No state may lie between the two.
+// freeHidden punches the blocks that a layer above hides out of a layer. No backup may lie between the two.
 func (w *Writer) freeHidden(l, above *layer) error {
 	if l.IsBroken {
 		return nil

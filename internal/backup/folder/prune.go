@@ -37,7 +37,7 @@ func (w *Writer) recover() error {
 			return err
 		}
 	}
-	// An administrator has removed these states. The next pruning frees the room of those that nobody needs.
+	// An administrator has removed these backups. The next pruning frees the room of those that nobody needs.
 	isRemoved := func(s model.State) bool { return w.dir.Lacks(dirOf(w.dir, &s)) }
 	for i := range c.States {
 		if s := &c.States[i]; (s == c.newest() || s.IsHeld()) && isRemoved(*s) {
@@ -57,13 +57,13 @@ func (c *catalog) nextNumber() int64 {
 	return 1
 }
 
-// unlistedNext returns the name of the state that follows the newest one, or nil if there is no such folder.
+// unlistedNext returns the name of the backup that follows the newest one, or nil if there is no such folder.
 func (c *catalog) unlistedNext(dir *confined.Dir) (*string, error) {
 	names, err := dir.List(".")
 	return find(names, func(name string) bool { return stateName().MatchString(name) && numberOf(name) == c.nextNumber() }), err
 }
 
-// adoptNext lists a state that has its folder and follows the newest one. Its Writer may have been killed before it wrote the
+// adoptNext lists a backup that has its folder and follows the newest one. Its Writer may have been killed before it wrote the
 // catalog, but somebody may as well have put an earlier catalog back.
 func (w *Writer) adoptNext() error {
 	c := w.catalog
@@ -94,7 +94,7 @@ func (w *Writer) adoptNext() error {
 	return c.write(w.dir)
 }
 
-// numberOf returns the number in the name of a state's folder.
+// numberOf returns the number in the name of a backup's folder.
 func numberOf(name string) int64 {
 	number, _ := strconv.ParseInt(name[strings.LastIndexByte(name, '-')+1:], 10, 64) // One that is too large gives the largest number.
 	return number
@@ -116,7 +116,7 @@ func (c *catalog) checkAgainst(dir *confined.Dir) error {
 	if c.IsTrusted {
 		return nil
 	}
-	// 0.4 prunes after each backup, so only one state can be left over, unless a digit of the rule has changed.
+	// 0.4 prunes after each backup, so only one backup can be left over, unless a digit of the retention policy has changed.
 	needed, leftOver := c.Keep.Needed(c.States), 0
 	for _, s := range c.States {
 		if !needed[s.Number] {
@@ -261,7 +261,7 @@ func (w *Writer) prune(ctx context.Context, progress model.Progress) error {
 	return w.mergeUnused(progress)
 }
 
-// dropStates removes the states that nobody needs, and the layers that no state reads any more. A state also stays while a
+// dropStates removes the backups that nobody needs, and the layers that no backup reads any more. A backup also stays while a
 // program has it open, and if somebody has written to it.
 func (w *Writer) dropStates() error {
 	c := w.catalog
@@ -304,7 +304,7 @@ func (w *Writer) dropStates() error {
 			}
 		}
 	}
-	locked.close() // A share cannot remove the folder of an open file. A Reader that comes now finds its state unlisted.
+	locked.close() // A share cannot remove the folder of an open file. A Reader that comes now finds its backup unlisted.
 	locked = nil
 	return w.sweep()
 }

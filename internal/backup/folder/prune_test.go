@@ -193,7 +193,7 @@ func TestCatalogIsMadeAgain(t *testing.T) {
 				}
 				l.expect(1, 2, 3)
 				l.keep = model.Keep{Last: 1}
-				if l.backUp(4, 0, 1); isOf04 { // Nothing tells its rule, so all states are pinned.
+				if l.backUp(4, 0, 1); isOf04 { // Its retention policy is lost, so all backups are pinned.
 					l.expect(1, 2, 3, 4)
 				} else {
 					l.expect(1, 4)

@@ -173,18 +173,18 @@ type survey struct {
 	*Writer
 	ctx                context.Context
 	progress           model.Progress
-	only               map[int64]bool // If it is not nil, only what these states add is read.
+	only               map[int64]bool // If it is not nil, only what these backups add is read.
 	withData, withSums bool
 	done, total        int64 // They are in bytes.
 
-	damage map[int64]error // The key is the number of a state.
+	damage map[int64]error // The key is the number of a backup.
 	newest map[int]finding // The key is the number of a volume.
 
 	pile   pile
 	stored [block.PerBatch]block.Hash
 }
 
-// A finding is what is wrong with one volume of a state.
+// A finding is what is wrong with one volume of a backup.
 type finding struct {
 	broken error          // Its tables, its hashes or whole files are damaged, so nothing can be built on it.
 	rotten map[int64]bool // Only the data of these blocks are damaged.
@@ -194,7 +194,7 @@ type finding struct {
 // mostRotten bounds the memory of a finding. A volume with more counts as broken.
 const mostRotten = 1 << 16
 
-// A part is what one volume of a state adds to the state below it in its chain.
+// A part is what one volume of a backup adds to the backup below it in its chain.
 type part struct {
 	state         *model.State
 	volume, below *model.Volume // below is nil at the bottom of a chain.
@@ -220,7 +220,7 @@ func (s *survey) mark() {
 	}
 }
 
-// checkFolderOf looks at the files in the folder of a state.
+// checkFolderOf looks at the files in the folder of a backup.
 func checkFolderOf(dir *confined.Dir, s *model.State) error {
 	heads, err := lockHeads(dir, s, false)
 	if err == nil {
@@ -245,7 +245,7 @@ func (s *survey) readWhole() error {
 	return s.eachVolume(func(_ int, parts []part, _ chain) error { return s.readParts(parts, 0, math.MaxInt64) })
 }
 
-// eachVolume opens the layers of one volume at a time, and calls do with its parts from the oldest state to the newest.
+// eachVolume opens the layers of one volume at a time, and calls do with its parts from the oldest backup to the newest.
 func (s *survey) eachVolume(do func(number int, parts []part, all chain) error) error {
 	byVolume, tops := map[int][]part{}, map[string]*model.Volume{}
 	for i := range s.catalog.States {
@@ -400,7 +400,7 @@ func (s *survey) readPiece(p piece, f *finding) error {
 	s.done += int64(len(data))
 	_, err := p.layer.data.ReadAt(data, p.at)
 	if isDamage(p.layer.explain(err)) {
-		clear(data) // Zeroes are never stored, so all these blocks count as rotten.
+		clear(data) // Zeroes are never stored, so all these blocks count as corrupt.
 		return nil
 	}
 	return err

@@ -58,7 +58,7 @@ func TestDamageIsFoundAndHealed(t *testing.T) {
 	}
 }
 
-// The pass has not come to the block, and the state is due to go.
+// The pass has not come to the block, and the backup is due to go.
 func TestLastWholeStateOutlivesTheRule(t *testing.T) {
 	l := newLab(t, model.Keep{Last: 2})
 	l.backUp(1, 0, 4)
@@ -92,7 +92,7 @@ func TestFailedCheckLeavesItsMark(t *testing.T) {
 	l.expect(-1, -2, 3, 4)
 }
 
-// Merges and new states do not set the pass back, and each step reads little.
+// Merges and new backups do not set the pass back, and each step reads little.
 func TestReadBackIsBounded(t *testing.T) {
 	l := newLab(t, model.Keep{Last: 1})
 	for i := range int64(4) {
@@ -133,7 +133,7 @@ func (l *lab) copy(disk *inode) *lab {
 	return other
 }
 
-// One byte of one file changes. No state gives wrong data, none is lost that was still whole, and the backups go on.
+// One byte of one file changes. No backup gives wrong data, none is lost that was still intact, and the backups go on.
 func TestOneChangedByte(t *testing.T) {
 	origin, disk := newLab(t, model.Keep{Last: 9}), newDir()
 	origin.dir.Observe = func(c confined.Change) {

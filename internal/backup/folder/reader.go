@@ -38,7 +38,7 @@ func List(dir *confined.Dir) (model.Listing, error) {
 	return l, nil
 }
 
-// A Reader reads one state, which is not removed meanwhile. It changes nothing in the folder.
+// A Reader reads one backup, which is not removed meanwhile. It changes nothing in the folder.
 type Reader struct {
 	dir   *confined.Dir
 	state model.State
@@ -49,7 +49,7 @@ type Reader struct {
 	proofs map[int]proof // DifferencesTo has left these, by volume.
 }
 
-// NewReader opens the state that word names, as for Choose.
+// NewReader opens the backup that word names, as for Choose.
 func NewReader(dir *confined.Dir, word string) (*Reader, error) {
 	r := &Reader{dir: dir, chains: map[int]chain{}, proofs: map[int]proof{}}
 	err := whileUnsettled(dir, func(c *catalog) (err error) {
@@ -61,7 +61,7 @@ func NewReader(dir *confined.Dir, word string) (*Reader, error) {
 		} else if err != nil {
 			return err
 		}
-		// The state may have been removed between the open of a head and its lock.
+		// The backup may have been removed between the open of a head and its lock.
 		if c, err = readCatalog(dir); err == nil {
 			_, err = model.Choose(c.States, r.state.Name())
 		}
@@ -96,7 +96,7 @@ func whileUnsettled(dir *confined.Dir, open func(*catalog) error) error {
 	}
 }
 
-// State describes the state that is read.
+// Backup describes the backup that is read.
 func (r *Reader) State() model.State { return r.state }
 
 // Attachments returns what the sender has stored beside the volumes.
@@ -114,7 +114,7 @@ func (r *Reader) Close() error {
 	return nil
 }
 
-// Check reads all volumes, and holds them against their hashes.
+// Check reads all volumes, and verifies them against their hashes.
 func (r *Reader) Check(ctx context.Context, progress model.Progress) error {
 	var done, total int64
 	for _, v := range r.state.Volumes {
@@ -179,7 +179,7 @@ func (r *Reader) gather(g *gatherer, v *model.Volume) error {
 	return g.read(layers, []block.Run{{Count: block.Count(v.Size)}})
 }
 
-// A gatherer reads pieces, holds them against their hashes, and hands them on in batches.
+// A gatherer reads pieces, verifies them against their hashes, and hands them on in batches.
 type gatherer struct {
 	take   func(*block.Batch) error
 	pile   pile

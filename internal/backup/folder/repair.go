@@ -100,7 +100,7 @@ func rebuild(dir *confined.Dir, resource string) (c *catalog, isRuleKnown bool, 
 func recordOf(dir *confined.Dir, name, resource string) (r record, _ error) {
 	files, err := dir.List(name)
 	if err != nil {
-		files = nil // It is no folder of a state.
+		files = nil // It is no folder of a backup.
 	}
 	files = slices.DeleteFunc(files, func(file string) bool { return !headName().MatchString(file) })
 	if len(files) == 0 {
@@ -130,7 +130,7 @@ func recordOf(dir *confined.Dir, name, resource string) (r record, _ error) {
 	return r, nil
 }
 
-// adopt lists a state and its layers, if all of them open. The layers get no stamp, so the next backup reads them.
+// adopt lists a backup and its layers, if all of them open. The layers get no stamp, so the next backup reads them.
 func (c *catalog) adopt(dir *confined.Dir, s model.State, needsSums bool) error {
 	var found []layer
 	for i := range s.Volumes {

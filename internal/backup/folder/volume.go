@@ -80,7 +80,7 @@ func (v *volumeWriter) reopen(volume *model.Volume) (_ *volumeWriter, err error)
 	return next, nil
 }
 
-// layers returns those that the new state adds, the lowest first.
+// layers returns those that the new backup adds, the lowest first.
 func (v *volumeWriter) layers() []*layerFiles {
 	return slices.DeleteFunc(append(slices.Clone(v.firstPass), v.base, v.overlay), func(l *layerFiles) bool { return l == nil })
 }

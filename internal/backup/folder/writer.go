@@ -16,7 +16,7 @@ import (
 	"github.com/urbd/urbd/internal/backup/model"
 )
 
-// A Writer adds one state to a folder, which it has for itself until Close. Its methods are called in this order:
+// A Writer adds one backup to a folder, which it has for itself until Close. Its methods are called in this order:
 //
 //	Verify, Begin, for each volume (BeginVolume, any number of Compare and Put), Commit, Prune
 //
@@ -31,7 +31,7 @@ type Writer struct {
 	mu         sync.Mutex
 	catalog    *catalog
 	mustHeal   bool            // Corruption was known or suspected from the start, so the sender compares every block.
-	findings   map[int]finding // What Verify has found in each volume of the newest state.
+	findings   map[int]finding // What Verify has found in each volume of the newest backup.
 	isVerified bool
 	isUrgent   bool
 	isClosed   bool
@@ -292,7 +292,7 @@ func (w *Writer) Put(b *block.Batch) error {
 	})
 }
 
-// Commit makes the state durable, and lists it.
+// Commit makes the backup durable, and lists it.
 func (w *Writer) Commit() (s model.State, err error) {
 	err = w.step(func() error {
 		if err := w.finishVolume(); err != nil {
@@ -330,7 +330,7 @@ func (w *Writer) Prune(ctx context.Context, progress model.Progress) (model.Prun
 	return w.pruneAfter(ctx, w.catalog.ReadBack.due(time.Now()), progress)
 }
 
-// pruneAfter is Prune with the number of bytes that are read of the earlier states.
+// pruneAfter is Prune with the number of bytes that are read of the earlier backups.
 func (w *Writer) pruneAfter(ctx context.Context, bytes int64, progress model.Progress) (p model.Pruned, err error) {
 	err = w.step(func() error {
 		if !w.isVerified || w.request != nil {
@@ -372,7 +372,7 @@ func (w *Writer) Close() (err error) {
 		_ = w.takeBack() // The next Writer does the same, and says why it cannot.
 	}
 	w.volume, w.request, w.isSpent = nil, nil, true
-	_ = fillReserve(w.dir) // The next state is not begun without it.
+	_ = fillReserve(w.dir) // The next backup is not begun without it.
 	w.lease.release()
 	return err
 }

@@ -37,8 +37,8 @@ type server struct {
 	done, total atomic.Int64
 }
 
-// Serve answers a Client until its input ends, a call fails, or the client has been silent for longer than patience. If base
-// is not empty, the client gets only folders there. in and out have to be in non-blocking mode, or else patience has no effect.
+// Serve answers a Client until its input ends, a call fails, or the client has been silent for longer than timeout. If base
+// is not empty, the client gets only folders there. in and out have to be in non-blocking mode, or else timeout has no effect.
 // The client has been told of the error that Serve returns, if it still listens. If the disk hangs, Serve leaves a goroutine behind
 // that waits for it, and the process has to end.
 func Serve(in, out *os.File, base string, patience time.Duration) error {

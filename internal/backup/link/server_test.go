@@ -182,7 +182,7 @@ func TestVanishedSenderLosesTheFolder(t *testing.T) {
 	}
 }
 
-// The signs of life of a sender that hangs do not keep the folder for it.
+// The heartbeats of a sender that hangs do not keep the folder for it.
 func TestOnlyProgressKeepsTheFolder(t *testing.T) {
 	base := t.TempDir()
 	s := &server{base: base}

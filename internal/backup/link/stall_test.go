@@ -10,7 +10,7 @@ import (
 	"github.com/urbd/urbd/internal/backup/hangtest"
 )
 
-// The server's signs of life do not keep a client waiting for a disk that hangs.
+// The server's heartbeats do not keep a client waiting for a disk that hangs.
 func TestServerReportsADiskThatHangs(t *testing.T) {
 	path := hangtest.Folder(t)
 	serverIn, clientOut := pipe(t)

@@ -29,7 +29,7 @@ type Source struct {
 	Volumes  []Volume  `json:"volumes"`
 }
 
-// A Volume is one volume of a state.
+// A Volume is one volume of a backup.
 type Volume struct {
 	Number  int          `json:"number"`
 	Size    int64        `json:"size"` // It is in bytes.
@@ -42,9 +42,9 @@ type Volume struct {
 
 // A Backup has all volumes of a resource as they were at one instant. Flags and stored keys call it a "state".
 type State struct {
-	Number int64 `json:"number"` // The states of a folder are counted from 1.
+	Number int64 `json:"number"` // The backups of a folder are counted from 1.
 	Source
-	Changed int64 `json:"changed"` // The bytes in which it differed from the state before.
+	Changed int64 `json:"changed"` // The bytes in which it differed from the backup before.
 
 	Attached int       `json:"attached,omitempty"` // The number of its attachments.
 	Whole    time.Time `json:"whole,omitzero"`     // When it was last found intact. It is zero before that, and after corruption.
@@ -52,7 +52,7 @@ type State struct {
 
 	// A folder derives these two from its file names, and ignores the catalog's copy.
 	Holds   []string `json:"holds,omitempty"`   // The holders of its pins, such as UserPin.
-	Renamed string   `json:"renamed,omitempty"` // A folder of another name that has the state's heads.
+	Renamed string   `json:"renamed,omitempty"` // A folder of another name that has the backup's heads.
 }
 
 // UserPin is the holder of the pins that "urbdadm backup --pin" adds.
@@ -94,7 +94,7 @@ func Choose(states []State, word string) (State, error) {
 	if word == "" {
 		return states[len(states)-1], nil
 	}
-	for _, s := range slices.Backward(states) { // In a repository, the states of two senders may have one number, and even one name.
+	for _, s := range slices.Backward(states) { // In a repository, the backups of two senders may have one number, and even one name.
 		if s.Name() == word || s.Renamed == word || strconv.FormatInt(s.Number, 10) == word || slices.Contains(s.Snapshots(), word) {
 			return s, nil
 		}
@@ -130,7 +130,7 @@ func (s *Source) Check() error {
 	return nil
 }
 
-// follows returns nil if s may be stored as the state after newest.
+// follows returns nil if s may be stored as the backup after newest.
 func (s *Source) follows(newest *State) error {
 	const wayOut = "Choose another folder, or add --force if this one is to take these data as its next backup"
 	isShared := false

@@ -18,7 +18,7 @@ const GivenUp = "given-up"
 // IsGivenUp reports whether the backup is pinned by GivenUp.
 func (s *State) IsGivenUp() bool { return slices.Contains(s.Holds, GivenUp) }
 
-// IsAheadOf reports whether the state is a copy of these volumes, and has a generation that they lack. s may be nil.
+// IsAheadOf reports whether the backup is a copy of these volumes, and has a generation that they lack. s may be nil.
 func (s *State) IsAheadOf(volumes []Volume) (isAhead bool) {
 	for _, v := range volumes {
 		if stored := s.Volume(v.Number); stored != nil {

@@ -29,7 +29,7 @@ type Order struct {
 	Task     Task   `json:"task"`
 	State    string `json:"state"` // It selects a backup, as for Choose.
 	Holder   string `json:"holder"`
-	Resource string `json:"resource"` // Repair gives this name to the states that 0.4 has stored.
+	Resource string `json:"resource"` // Repair gives this name to the backups that 0.4 has stored.
 	Care     Care   `json:"care"`
 }
 

@@ -8,7 +8,7 @@ import (
 // Progress is called with the number of bytes that are done, and their total.
 type Progress func(done, total int64)
 
-// MaxAttachments bounds the attachments of a state, in bytes. Each counts with its name, and with 16 bytes more.
+// MaxAttachments bounds the attachments of a backup, in bytes. Each counts with its name, and with 16 bytes more.
 const MaxAttachments = 128 << 10
 
 // MaxRuns bounds the runs of one ReadRuns.
@@ -17,13 +17,13 @@ const MaxRuns = 2048
 // Status is what a sender has to know before it opens its view.
 type Status struct {
 	ID     string `json:"id"`
-	Newest *State `json:"newest"` // It is nil if there is no state yet. It has no Mark if the sender has to read everything.
+	Newest *State `json:"newest"` // It is nil if there is no backup yet. It has no Mark if the sender has to read everything.
 }
 
 // A Request asks a destination to accept a new backup.
 type Request struct {
 	Source
-	Keep    *Keep `json:"keep"`              // If it is not nil, it is the folder's rule from now on.
+	Keep    *Keep `json:"keep"`              // If not nil, it replaces the retention policy.
 	Force   bool  `json:"force"`             // Accept the backup even if it is older, or of another volume.
 	AnyDate bool  `json:"anyDate,omitempty"` // Accept the backup even if the newest one has a later date.
 
@@ -38,7 +38,7 @@ type Request struct {
 
 	FormerNames []string `json:"formerNames,omitempty"` // The folder may know the resource by one of these.
 
-	Attachments map[string][]byte `json:"attachments,omitempty"` // These small files are stored with the state.
+	Attachments map[string][]byte `json:"attachments,omitempty"` // These small files are stored with the backup.
 }
 
 // CheckAttachments refuses attachments that are past the limit.
@@ -96,5 +96,5 @@ type Pruned struct {
 
 	Warning string `json:"-"` // What has failed without harm to the new backup.
 
-	MayShareCorruption bool `json:"-"` // The new state was forced into a repository with corrupt data that it may need.
+	MayShareCorruption bool `json:"-"` // The new backup was forced into a repository with corrupt data that it may need.
 }

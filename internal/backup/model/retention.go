@@ -10,7 +10,7 @@ import (
 const (
 	// MaxKept limits the backups that a Retention may keep, and so the length of a chain of layers.
 	MaxKept = 400
-	// MaxStates leaves room for states that stay because they are held or in use.
+	// MaxStates leaves room for backups that stay because they are pinned or in use.
 	MaxStates = MaxKept + 50
 )
 
@@ -79,7 +79,7 @@ func (k Keep) Needed(states []State) map[int64]bool {
 	return needed
 }
 
-// Kept returns the numbers of the states that the rule counts. states are sorted from the oldest to the newest.
+// Kept returns the numbers of the backups that the policy alone keeps. The backups are sorted from the oldest to the newest.
 func (k Keep) Kept(states []State) map[int64]bool {
 	byFormat := func(layout string) func(*State) string {
 		return func(s *State) string { return s.Time.UTC().Format(layout) }

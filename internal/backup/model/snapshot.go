@@ -13,7 +13,7 @@ import (
 
 const snapshotPrefix = "snapshot."
 
-// snapshotName begins with a letter, so that it is neither the name nor the number of a state.
+// snapshotName begins with a letter, so that it is neither the name nor the number of a backup.
 var snapshotName = pattern.Lazy(`^[A-Za-z][A-Za-z0-9_.-]{0,99}$`)
 
 // CheckSnapshotName refuses a name that no snapshot can have.
@@ -24,7 +24,7 @@ func CheckSnapshotName(name string) error {
 	return nil
 }
 
-// SnapshotHolder returns the holder that makes a state the snapshot of a name.
+// SnapshotHolder returns the holder that makes a backup the snapshot of a name.
 func SnapshotHolder(name string) string { return snapshotPrefix + name }
 
 // SnapshotOf is the opposite of SnapshotHolder.
@@ -32,7 +32,7 @@ func SnapshotOf(holder string) (name string, isSnapshot bool) {
 	return strings.CutPrefix(holder, snapshotPrefix)
 }
 
-// Snapshots returns the names under which the state is a snapshot.
+// Snapshots returns the names under which the backup is a snapshot.
 func (s *State) Snapshots() (names []string) {
 	for _, holder := range s.Holds {
 		if name, isSnapshot := SnapshotOf(holder); isSnapshot {
@@ -45,7 +45,7 @@ func (s *State) Snapshots() (names []string) {
 // CheckNewSnapshot returns an error if the name is taken, or if another snapshot would leave no room for the backups
 // that the retention policy keeps.
 func (l Listing) CheckNewSnapshot(name string) error {
-	const spare = 10 // It is for the states that are held by restores, or in use.
+	const spare = 10 // It is for the backups that restores have pinned, or in use.
 	if s, err := Choose(l.States, name); err == nil {
 		return fmt.Errorf("the backup %s has the name %s already. Choose another name, or delete that snapshot first", s.Name(), name)
 	}

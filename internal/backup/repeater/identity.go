@@ -37,7 +37,7 @@ type generations struct {
 	isSure bool
 }
 
-// mostAncestors bounds the generations that are remembered. A disk reports only a few, and may go through more between two states.
+// mostAncestors bounds the generations that are remembered. A disk reports only a few, and may go through more between two backups.
 const mostAncestors = 128
 
 // update takes the generations from the daemon's status. r is nil for a resource that is not up.

@@ -145,7 +145,7 @@ func (j *Job) showPlan(want *farcopy.Schedule, rule string) {
 	fmt.Fprint(j.Out, rule)
 }
 
-// takesFolderOver reports whether the newest state of the node's folder is the one from which the resource has started anew.
+// takesFolderOver reports whether the newest backup of the node's folder is the one from which the resource has started anew.
 func (n *node) takesFolderOver() bool {
 	return n.Listing != nil && len(n.Listing.States) > 0 && n.Listing.States[len(n.Listing.States)-1].Name() == n.Origin
 }

@@ -52,7 +52,7 @@ func TestPlanNamesTheStatesThatARuleRemoves(t *testing.T) {
 	}
 	j := &Job{nodes: []*node{nodeThatSays(reply{Listing: l}), nodeThatSays(reply{Listing: l})}}
 	plan := j.describeRule(&model.Keep{Last: 3})
-	for i, times := range []int{1, 1, 1, 0, 0} { // The state that is to come counts too.
+	for i, times := range []int{1, 1, 1, 0, 0} { // The backup that is to come counts too.
 		if name := l.States[i].Name(); strings.Count(plan, name) != times {
 			t.Errorf("%s should be %d times in:\n%s", name, times, plan)
 		}

@@ -83,10 +83,10 @@ func (r *runner) finishRound() {
 	last, now := r.round, r.now().steady
 	r.round = nil
 	switch {
-	case errors.Is(last.err, backup.ErrBusy): // Another node has been quicker since the last look.
+	case errors.Is(last.err, backup.ErrBusy): // Another node has been quicker since the last poll.
 		r.restsUntil = now.Add(shortestPause)
 	case !last.isBackup:
-		if last.err != nil { // The next look shows any damage, and whether the folder can be reached.
+		if last.err != nil { // The next poll shows any damage, and whether the folder can be reached.
 			r.log.Warn().Err(last.err).Msg("the stored backups could not be verified")
 		}
 	case last.result.IsNew:

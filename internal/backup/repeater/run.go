@@ -58,10 +58,10 @@ type runner struct {
 	turn     turn
 	watch    watch
 
-	isLooking  chan struct{} // It has an element while a look is under way, which may hang in a file system.
+	isLooking  chan struct{} // It has an element while a poll is under way, which may hang in a file system.
 	asksPeers  bool          // This diskless node got its last status from a peer.
 	seen       sight         // The result of the last poll that has reached the folder.
-	looked     time.Time     // When the last look began, or that of the peer who has told of it.
+	looked     time.Time     // When the last poll began, or that of the peer who has told of it.
 	lookErr    error
 	sendErr    error // That of this node's last backup, unless another node has sent one since.
 	round      *round
@@ -90,7 +90,7 @@ func Run(ctx context.Context, b *farcopy.Backup, o backup.Options, attachments f
 		send: func(ctx context.Context, folderID string, rule *model.Keep, progress func(backup.Step, int64, int64)) (backup.Result, error) {
 			o := o
 			o.Keep = rule
-			// The look has just found the folder.
+			// The poll has just found the folder.
 			o.FolderID, o.Anew, o.AnyDate, o.Progress = folderID, false, true, progress
 			r, _ := promoter.Look(o.Resource) // The backup says why a resource is not there.
 			o.Attachments, o.Origin = attachments(), originOf(r)
@@ -183,7 +183,7 @@ func (r *runner) step(ctx context.Context) time.Duration {
 	return wait
 }
 
-// isAheadByRemovedNode reports whether the newest state has writes that no member can have any more. While its sender is
+// isAheadByRemovedNode reports whether the newest backup has writes that no member can have any more. While its sender is
 // configured it may come back, and then its data may be the ones that count.
 func (r *runner) isAheadByRemovedNode(resource *control.Resource) bool {
 	s := r.seen.ahead

@@ -31,7 +31,7 @@ type stage struct {
 	mu      sync.Mutex
 	listing model.Listing
 	listErr error
-	taken   map[int64]time.Time // The true instant of each state.
+	taken   map[int64]time.Time // The true instant of each backup.
 	tends   int
 }
 
@@ -118,7 +118,7 @@ func (s *stage) resourceOn(a *actor) *control.Resource {
 	return r
 }
 
-// add stores a state that was taken some time ago.
+// add stores a backup that was taken some time ago.
 func (s *stage) add(a *actor, ago time.Duration) {
 	state := model.State{Number: int64(len(s.taken) + 1), Whole: time.Now(), Resource: "db", Node: a.name,
 		Time: time.Now().Add(a.clockError - ago), Volumes: []model.Volume{{Lineage: view.LineageOf(a.generation, []uint64{a.earlier})}}}
@@ -158,7 +158,7 @@ func (s *stage) ageOn(a *actor) time.Duration {
 	return time.Now().Add(a.clockError).Sub(a.status.Newest)
 }
 
-// expectGood lets time pass. All nodes then have a state of a sender that is as young as they say, and no older than a limit.
+// expectGood lets time pass. All nodes then have a backup of a sender that is as young as they say, and no older than a limit.
 func (s *stage) expectGood(after time.Duration, sender *actor, oldest time.Duration) {
 	s.t.Helper()
 	time.Sleep(after)
@@ -172,7 +172,7 @@ func (s *stage) expectGood(after time.Duration, sender *actor, oldest time.Durat
 	}
 }
 
-// expectFault lets time pass. The nodes then have an error, and a state only if hasState says so.
+// expectFault lets time pass. The nodes then have an error, and a backup only if hasState says so.
 func (s *stage) expectFault(after time.Duration, words string, hasState bool, nodes ...*actor) {
 	s.t.Helper()
 	time.Sleep(after)

@@ -42,7 +42,7 @@ func (j *Job) Spread(staying []string) error {
 			fmt.Fprintf(j.Out, "%s has got the repeated backup, and begins a folder %s of its own, as the other nodes have.\n", n.Host, s.Folder)
 			continue
 		}
-		// The node gets the schedule also if it lacks the folder's key, so that its health says so until that is mended.
+		// The node gets the schedule also if it lacks the folder's key, so that its health says so until that is repaired.
 		if err := j.ask(n, request{Step: stepInstall, Schedule: s, IsCarried: true}); err != nil {
 			return fmt.Errorf("the repeated backup cannot be carried along: %w", err)
 		}

@@ -9,7 +9,7 @@ import (
 	"github.com/urbd/urbd/control/genl"
 )
 
-// This file decides when this node sends a state. It has no I/O and no clock.
+// This file decides when this node sends a backup. It has no I/O and no clock.
 
 // fitness says whether this node can send a backup, and how it ranks among its peers.
 type standing struct {
@@ -58,15 +58,15 @@ type turn struct {
 	node   string
 	period time.Duration
 
-	newest    time.Time // As the last look has shown it.
-	idleSince time.Time // Since when a state has been due and none has been stored. It is zero otherwise.
+	newest    time.Time // As the last poll has shown it.
+	idleSince time.Time // Since when a backup has been due and none has been stored. It is zero otherwise.
 	failures  int       // So many backups of this node have failed in a row.
 }
 
-// pause is the time between two looks of a node that is not the sender, and between two attempts that fail.
+// pause is the time between two polls of a node that is not the sender, and between two attempts that fail.
 func (t *turn) pause() time.Duration { return min(max(t.period/3, shortestPause), longestPause) }
 
-// pauseAfter is shorter while the folder lacks a state that is needed now.
+// pauseAfter is shorter while the folder lacks a backup that is needed now.
 func (t *turn) pauseAfter(folder sight) time.Duration {
 	if folder.isOwed || folder.newest.IsZero() {
 		return min(t.pause(), urgentPause)
@@ -77,7 +77,7 @@ func (t *turn) pauseAfter(folder sight) time.Duration {
 // forget restarts the grace period after a failed poll, because the sender probably could not reach the folder either.
 func (t *turn) forget() { t.idleSince = time.Time{} }
 
-// succeeded returns how long after the beginning of a stored state the next one may begin, whatever the folder shows.
+// succeeded returns how long after the beginning of a stored backup the next one may begin, whatever the folder shows.
 func (t *turn) succeeded() time.Duration {
 	t.failures = 0
 	return min(t.period, t.pause())
@@ -93,7 +93,7 @@ func (t *turn) failed(othersAreBetter bool) time.Duration {
 	return t.pause()
 }
 
-// decide returns how long to wait before the next look, or 0 if this node is to send now.
+// decide returns how long to wait before the next poll, or 0 if this node is to send now.
 func (t *turn) decide(now time.Time, folder sight, self standing) time.Duration {
 	isSender := isSameHost(folder.sender, t.node)
 	age, pause := now.Sub(folder.newest), t.pauseAfter(folder)
@@ -110,7 +110,7 @@ func (t *turn) decide(now time.Time, folder sight, self standing) time.Duration 
 	if folder.isBusy { // The time of a backup that then fails counts against its sender.
 		return pause
 	}
-	// The preferred node gets time to start its unit, also when a state is urgent.
+	// The preferred node gets time to start its unit, also when a backup is urgent.
 	unit, pauses := min(t.pause(), 2*pause), self.rank*rankStep
 	if slices.ContainsFunc(self.fitPeers, func(peer string) bool { return isSameHost(peer, folder.sender) }) {
 		pauses += senderGrace

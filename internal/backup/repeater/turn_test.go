@@ -50,7 +50,7 @@ func (p *play) resourceOn(id int) *control.Resource {
 	return r
 }
 
-// expect plays for a while, and demands that only this node sends, and that no state gets older than a limit.
+// expect plays for a while, and demands that only this node sends, and that no backup gets older than a limit.
 func (p *play) expect(t *testing.T, what string, lasts time.Duration, sender string, oldest time.Duration) {
 	t.Helper()
 	var senders []string

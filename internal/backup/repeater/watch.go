@@ -9,7 +9,7 @@ import (
 	"github.com/urbd/urbd/internal/backup/model"
 )
 
-// This file decides which state of the folder counts as the backup, and how old its data are. It has no I/O and no clock.
+// This file decides which backup counts as the newest good one, and how old its data are. It has no I/O and no clock.
 
 // A moment is a reading of this node's two clocks. Every time in this package is by the steady clock, unless it is
 // called a date.
@@ -20,12 +20,12 @@ type moment struct {
 
 // observation is the result of one poll of the destination.
 type sight struct {
-	state   int64     // The number of the state that counts, or 0.
-	newest  time.Time // That state has all that was written until then. It is zero if no state counts.
+	state   int64     // The number of the backup that counts, or 0.
+	newest  time.Time // That backup has all that was written until then. It is zero if no backup counts.
 	sender  string
 	isBusy  bool // Somebody is sending.
-	isOwed  bool // A state is due at once, however young the newest is.
-	damaged int  // So many states cannot be restored.
+	isOwed  bool // A backup is due at once, however young the newest is.
+	damaged int  // So many backups cannot be restored.
 	rule    model.Keep
 	ahead   *model.State // It is as farcopy.Status.Ahead, or nil.
 	fault   error        // What is wrong with the folder, or nil.
@@ -40,12 +40,12 @@ type sight struct {
 // two.
 type watch struct {
 	folderID string
-	last     int64               // The number of the newest state at the last look.
-	notBegun map[int64]time.Time // Until then the backup of the state with this number had not begun.
+	last     int64               // The number of the newest backup at the last poll.
+	notBegun map[int64]time.Time // Until then the backup with this number had not begun.
 
 	isTouched bool
 
-	state int64     // The state that has been dated last.
+	state int64     // The backup that has been dated last.
 	taken time.Time // Its instant. It is zero if that cannot be known.
 
 	own kin
@@ -122,7 +122,7 @@ func (w *watch) see(l *model.Listing, began time.Time, now moment) (s sight) {
 	return s
 }
 
-// instantOf returns when a state was taken at the earliest, or zero.
+// instantOf returns when a backup was taken at the earliest, or zero.
 func (w *watch) instantOf(s *model.State, now moment) time.Time {
 	const tolerance = 2 * time.Second // Clocks that are kept in step differ by less.
 	var earliest time.Time

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// CheckMachine returns the release of restic, or why this process could not store and read a state, as a clause.
+// CheckMachine returns the release of restic, or why this process could not store and read a backup, as a clause.
 func CheckMachine() (version string, _ error) {
 	if _, err := exec.LookPath("restic"); err != nil {
 		return "", errors.New("the program restic is missing")

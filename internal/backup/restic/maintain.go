@@ -155,7 +155,7 @@ func (r *Repository) forget(ctx context.Context, c *catalog) error {
 	if len(c.unneeded()) == 0 {
 		return nil
 	}
-	// A hold may have come since c was read. And a note that restic has passed over may be all that keeps a state.
+	// A pin may have come since c was read. And a note that restic has passed over may be all that keeps a backup.
 	fresh, err := r.readCatalog(ctx)
 	if err != nil {
 		return err

@@ -37,7 +37,7 @@ func TestTendsOnceADay(t *testing.T) {
 	}
 }
 
-// None of these may look like a place without a backup. restic tries each of them for a long time.
+// None of these may look like a destination without a backup. restic tries each of them for a long time.
 func TestStoreThatFails(t *testing.T) {
 	if os.Getenv("URBD_LIFE") == "" {
 		t.Skip("run: make long JOB=backup-life")

@@ -106,7 +106,7 @@ func (s rememberedState) state() model.State {
 	return model.State{Number: s.Number, Source: model.Source{Time: s.Time}, Holds: s.Holds}
 }
 
-// String returns the name of the state, with those of its snapshots.
+// String returns the name of the backup, with those of its snapshots.
 func (s rememberedState) String() string {
 	full := s.state()
 	if names := full.Snapshots(); len(names) > 0 {
@@ -139,7 +139,7 @@ func (old inventory) after(c *catalog) inventory {
 	}
 	for _, s := range c.states {
 		all = append(all, s.remembered().state())
-		if !s.isLost { // A state that is known to be lost is not missed.
+		if !s.isLost { // A backup that is known to be lost is not missed.
 			next.States = append(next.States, s.remembered())
 		}
 	}
@@ -177,7 +177,7 @@ func (m Memory) takeInventory(c *catalog, began time.Time) {
 		c = &catalog{}
 	}
 	m.update(func(old inventory) inventory {
-		if began.Before(old.Changed) && old.Changed.Before(time.Now()) { // Another process may have seen a later state.
+		if began.Before(old.Changed) && old.Changed.Before(time.Now()) { // Another process may have seen a later backup.
 			return old
 		}
 		next := old.after(c)

@@ -10,7 +10,7 @@ import (
 )
 
 func TestWhichStatesHaveVanished(t *testing.T) {
-	// The rule keeps the states 3 and 4, with the keys 5 and 7. State 1, with the key 1, is a snapshot.
+	// The retention policy keeps the backups 3 and 4, with the keys 5 and 7. Backup 1, with the key 1, is a snapshot.
 	fill := func() *shelf {
 		s := &shelf{now: time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)}
 		s.note("rule", note{Settings: &settings{ID: "R", Keep: model.Keep{Last: 2}}})

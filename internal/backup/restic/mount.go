@@ -34,7 +34,7 @@ func findFusermount() (string, error) {
 	return exec.LookPath("fusermount")
 }
 
-// mountData mounts the data of a state. ctx bounds only the start.
+// mountData mounts the data of a backup. ctx bounds only the start.
 func (r *Repository) mountData(ctx context.Context, s *state) (_ *mount, err error) {
 	fusermount, err := findFusermount()
 	if err != nil {

@@ -26,11 +26,11 @@ const (
 	ownTag   = "urbd"
 	dataTag  = "urbd-data="  // The value is a random key.
 	noteTag  = "urbd-note="  // The value is a note, in base64.
-	stateTag = "urbd-state=" // It tells a person the name and the key of a state. No program reads it.
+	stateTag = "urbd-state=" // It tells a person the name and the key of a backup. No program reads it.
 
 	// A note may have these beside its noteTag. They are no keys of the note, because 0.6 would refuse those.
 	settingsTag = "urbd-settings=" // With State. The value is a copy of the note of the settings, in base64.
-	lostTag     = "urbd-lost="     // With Damage. All states were read, and only those with these keys have failed. Dots end the keys.
+	lostTag     = "urbd-lost="     // With Damage. All backups were read, and only those with these keys have failed. Dots end the keys.
 
 	noteFile = "note" // It is the one file in the snapshot of a note.
 
@@ -86,7 +86,7 @@ func (s *snapshot) tag(prefix string) string {
 
 func (s *snapshot) hasOwnHost() bool { return strings.HasPrefix(s.Host, hostPrefix) }
 
-// state is a model.State with its snapshots.
+// backup is a model.Backup with its snapshots.
 type state struct {
 	model.State
 	key        string
@@ -95,7 +95,7 @@ type state struct {
 	// isLost means that the snapshot of the data is unreadable, or differs from what the note says, as after "restic
 	// repair snapshots". That does not affect other backups.
 	isLost     bool
-	isVerified bool // All of the state has been read since the last damage was found.
+	isVerified bool // All of the backup has been read since the last damage was found.
 }
 
 // A catalog is the result of applying all notes of a repository in order.
@@ -110,7 +110,7 @@ type catalog struct {
 	damage     string   // It is empty unless the repository needs a repair.
 	repairTurn int64    // The sequence number of the last note with IsRepaired.
 
-	vanished []string // These states should be there by this node's inventory, and are not.
+	vanished []string // These backups should be there by this node's inventory, and are not.
 }
 
 // readCatalog takes no lock, and writes nothing to the store. It returns errMissing only if there is no repository.
@@ -215,7 +215,7 @@ func (c *catalog) apply(n note) {
 	}
 }
 
-// applyTo returns the holds of the note's state after the note.
+// applyTo returns the pins of the note's backup after the note.
 func (n *note) applyTo(holds []string) []string {
 	holds = slices.DeleteFunc(slices.Clone(holds), func(h string) bool { return h == n.Hold || slices.Contains(n.Release, h) })
 	if n.Hold != "" {
@@ -292,7 +292,7 @@ func (c *catalog) snapshotsOf(keys []string) (ids []string) {
 	return ids
 }
 
-// state returns the state whose data have a key, or nil.
+// backup returns the backup whose data have a key, or nil.
 func (c *catalog) state(key string) *state {
 	if i := slices.IndexFunc(c.states, func(s state) bool { return s.key == key }); i >= 0 {
 		return &c.states[i]
@@ -307,7 +307,7 @@ func (c *catalog) newest() *state {
 	return &c.states[len(c.states)-1]
 }
 
-// choose is model.Choose.
+// choose selects a backup as model.Choose does.
 func (c *catalog) choose(word string) (*state, error) {
 	chosen, err := model.Choose(c.listing().States, word)
 	if err != nil {
@@ -393,7 +393,7 @@ func (r *Repository) protectNotes(ctx context.Context, c *catalog) error {
 	return nil
 }
 
-// warnings returns what a user should know beside the states.
+// warnings returns what a user should know beside the backups.
 func (c *catalog) warnings() (texts []string) {
 	if len(c.vanished) > 0 {
 		texts = append(texts, fmt.Sprintf("These backups have vanished, and urbd has not removed them: %s. '%s' accepts the loss", strings.Join(c.vanished, ", "), RepairCommand))

@@ -133,7 +133,7 @@ func TestEachPieceOfALargeVolumeHasItsPath(t *testing.T) {
 	}
 }
 
-// Two senders that begin in one second give their states one name. That stands for the one which lacks no write of the other.
+// Two senders that begin in one second give their backups one name. That stands for the one which lacks no write of the other.
 func TestOneNameForTwoStates(t *testing.T) {
 	s := &shelf{}
 	second := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)

@@ -55,7 +55,7 @@ var (
 	errTimeout  = errors.New("the store has not answered restic")
 )
 
-// missing is model.ErrNoCatalog in the words of this place.
+// missing is model.ErrNoCatalog with a message that suits a repository.
 type missing struct{}
 
 func (missing) Error() string { return "it holds no backup. Check the name of the repository" }

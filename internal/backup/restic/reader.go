@@ -15,7 +15,7 @@ import (
 	"github.com/urbd/urbd/internal/view"
 )
 
-// A Reader reads one state, and holds each piece against its digest. Its methods are those of backup.Reader. It writes
+// A Reader reads one backup, and verifies each piece against its digest. Its methods are those of backup.Reader. It writes
 // nothing to the store, and takes no lock.
 type Reader struct {
 	repository *Repository
@@ -49,7 +49,7 @@ func fetchesOf(p *pieces) (kept, ahead int) {
 	return kept, kept / 2
 }
 
-// NewReader opens the state that word names, as for model.Choose.
+// NewReader opens the backup that word names, as for model.Choose.
 func (r *Repository) NewReader(ctx context.Context, word string) (*Reader, error) {
 	s, t, err := r.openState(ctx, word)
 	if err != nil {
@@ -67,7 +67,7 @@ func (r *Repository) openState(ctx context.Context, word string) (*state, *table
 	if err != nil {
 		return nil, nil, err
 	}
-	for _, warning := range c.warnings() { // The newest state that is left may not be the one that the user expects.
+	for _, warning := range c.warnings() { // The newest backup that is left may not be the one that the user expects.
 		r.say("Warning: %s.", warning)
 	}
 	s, err := c.choose(word)
@@ -316,7 +316,7 @@ func (r *Reader) Differences(ctx context.Context, volume int, present io.ReaderA
 		}
 		return true
 	}
-	// report compares the blocks of a piece. With nil the state has zeroes there.
+	// report compares the blocks of a piece. With nil the backup has zeroes there.
 	report := func(index int64, wants []byte) {
 		read(index, func(at int64, has []byte) {
 			for i := range block.Count(int64(len(has))) {

@@ -56,7 +56,7 @@ func (r *Repository) Strike(ctx context.Context, name string) error {
 	return r.forgetAll(ctx, c.idsOf(func(s snapshot) bool { return s.tag(entryTag) == name }))
 }
 
-// Empty removes all states and frees their room, unless isNeeded is true for one of them. No sender may be at work. Only the
+// Empty removes all backups and frees their room, unless isNeeded is true for one of them. No sender may be at work. Only the
 // configuration and the key of the repository stay, and the snapshots of other programs.
 func (r *Repository) Empty(ctx context.Context, isNeeded func(model.State) bool) (isEmpty bool, _ error) {
 	c, err := r.readCatalog(ctx)

@@ -13,7 +13,7 @@ import (
 	"github.com/urbd/urbd/internal/prose"
 )
 
-// This file is "urbdadm backup --repair". It removes no state, because a damaged file may still be replaced from a copy.
+// This file is "urbdadm backup --repair". It removes no backup, because a damaged file may still be replaced from a copy.
 
 // repair rebuilds a corrupt index, and clears the record of corruption if the whole repository can be read then.
 // Otherwise it finds out which backups are lost.
@@ -109,7 +109,7 @@ func (r *Repository) salvage(ctx context.Context, c *catalog, found error) error
 	return nil
 }
 
-// removeUnusedDamage removes all data that belong to no state, and to no snapshot of another program.
+// removeUnusedDamage removes all data that belong to no backup, and to no snapshot of another program.
 func (r *Repository) removeUnusedDamage(ctx context.Context, c *catalog) error {
 	if err := c.unreadableError(); err != nil {
 		return err
@@ -144,8 +144,8 @@ func (r *Repository) removeUnusedDamage(ctx context.Context, c *catalog) error {
 	return r.runCheck(ctx, 0, "--read-data")
 }
 
-// verify reads a state, except the pieces that are known to be intact. It reads one piece of each folder in any case, because the
-// folder's tree may be this state's own.
+// verify reads a backup, except the pieces that are known to be intact. It reads one piece of each folder in any case, because the
+// folder's tree may be this backup's own.
 func (r *Repository) verify(ctx context.Context, s *state, isIntact map[[sha256.Size]byte]bool) error {
 	t, err := r.readTable(ctx, s)
 	if err != nil {

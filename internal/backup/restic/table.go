@@ -15,7 +15,7 @@ import (
 	"github.com/urbd/urbd/internal/stored"
 )
 
-// This file has the table of a state's pieces. It is stored as one line of JSON, and then an entry for each piece of each volume.
+// This file has the table of a backup's pieces. It is stored as one line of JSON, and then an entry for each piece of each volume.
 
 const mib = 1 << 20
 
@@ -114,7 +114,7 @@ func (t *table) write(w io.Writer) error {
 	return out.Flush()
 }
 
-// readTable returns the table of a state.
+// readTable returns the table of a backup.
 func (r *Repository) readTable(ctx context.Context, s *state) (*table, error) {
 	length := int64(2 * model.MaxAttachments) // It is an estimate, which keeps the buffer from doubling.
 	for _, v := range s.Volumes {
@@ -155,8 +155,8 @@ func (r *Repository) readTable(ctx context.Context, s *state) (*table, error) {
 	return t, nil
 }
 
-// readFile returns a file in one of the snapshots of a state. restic does not tell a lost blob from a store that is away. So a
-// failure counts as damage if it happens again after the store has answered, and has listed the state. It uses buffer, if the file fits.
+// readFile returns a file in one of the snapshots of a backup. restic does not tell a lost blob from a store that is away. So a
+// failure counts as damage if it happens again after the store has answered, and has listed the backup. It uses buffer, if the file fits.
 func (r *Repository) readFile(ctx context.Context, s *state, in snapshot, path string, buffer []byte) ([]byte, error) {
 	for isAgain := false; ; isAgain = true {
 		file := bytes.NewBuffer(buffer[:0])

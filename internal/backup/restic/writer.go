@@ -30,8 +30,8 @@ type Writer struct {
 	catalog    *catalog
 	request    model.Request
 
-	number int64    // That of the new state.
-	before *table   // That of the newest state, or nil.
+	number int64    // That of the new backup.
+	before *table   // That of the newest backup, or nil.
 	table  *table   // That of the last pass, and at first the same as before.
 	data   snapshot // It has the data of table.
 	key    string   // It is empty until a pass is stored.
@@ -92,7 +92,7 @@ func (w *Writer) Status() model.Status {
 // Verify has nothing to do, because restic itself stores a piece again whose blobs its index has lost.
 func (w *Writer) Verify(context.Context, model.Progress) error { return nil }
 
-// Begin decides whether the repository takes a state.
+// Begin decides whether the repository takes a backup.
 func (w *Writer) Begin(ctx context.Context, q model.Request, _ model.Progress) (err error) {
 	c := w.catalog
 	if w.request = q; c.damage != "" && !q.Force {
@@ -334,7 +334,7 @@ func (p *pass) checkUndoubted(volume *pieces, index int64, digest [sha256.Size]b
 		"Use another node, or choose a copy with 'urbdadm scrub --keep NODE'", ErrDoubted, doubted.Offset, volume.Number)
 }
 
-// Commit makes the data of the last pass a state.
+// Commit makes the data of the last pass a backup.
 func (w *Writer) Commit(ctx context.Context) (model.State, error) {
 	if err := w.checkUnpruned(ctx); err != nil {
 		return model.State{}, err

@@ -13,7 +13,7 @@ import (
 	"github.com/urbd/urbd/replication/engine/grains"
 )
 
-// This file restores only the blocks of a volume that differ from the state.
+// This file restores only the blocks of a volume that differ from the backup.
 
 // A readableTarget can be read until the first write.
 type readableTarget interface {
@@ -30,7 +30,7 @@ type differences struct {
 	listed []block.Run
 	set    *grains.Set
 
-	holes int64 // So many of their bytes are holes of the state, which have not been compared.
+	holes int64 // So many of their bytes are holes of the backup, which have not been compared.
 }
 
 func (d *differences) add(r block.Run) {
@@ -72,7 +72,7 @@ func (d *differences) ranges(yield func(first, end int64) bool) {
 	}
 }
 
-// findDifferences also checks the blocks of the state that it finds. base is as for backup.Reader.Differences.
+// findDifferences also checks the blocks of the backup that it finds. base is as for backup.Reader.Differences.
 func findDifferences(ctx context.Context, from backup.Reader, v model.Volume, to readableTarget, base string, progress func(step string) model.Progress) (*differences, error) {
 	d := &differences{from: from, volume: v}
 	if disk, isDisk := to.(*disk); isDisk && !disk.keepHead() { // Its head is erased for as long as the restore takes.

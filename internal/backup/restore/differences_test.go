@@ -15,7 +15,7 @@ import (
 	"github.com/urbd/urbd/internal/view"
 )
 
-// memoryState is a state with one volume. It hands on its blocks shift places too late.
+// memoryState is a backup with one volume. It hands on its blocks shift places too late.
 type memoryState struct {
 	backup.Reader
 	data  []byte

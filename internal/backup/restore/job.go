@@ -41,7 +41,7 @@ type Job struct {
 	Node   string // The name of this machine.
 	Holder string // The backup is pinned under this name until the end. If empty, nothing is written to the destination.
 
-	IsChecked bool // The caller has just checked the state.
+	IsChecked bool // The caller has just checked the backup.
 	IsFull    bool // Every block is written, and the target is not read.
 	// Undo, unless it is empty, names a backup of the Resource that was made after Open. Write overwrites nothing that
 	// this backup cannot bring back.
@@ -246,7 +246,7 @@ func (j *Job) begin(ctx context.Context, begun control.Restore) error {
 		}
 		return j.compare(ctx, "")
 	}
-	// The two states tell the differences while the resource is still open to all, so an interrupt leaves it as it was.
+	// The two backups tell the differences while the resource is still open to all, so an interrupt leaves it as it was.
 	if err := j.compare(ctx, j.Undo); err != nil {
 		return err
 	}
@@ -310,7 +310,7 @@ func (j *Job) mayLeaveOut(ctx context.Context) bool {
 	if j.Undo != "" || r.isKinOf(&j.State) {
 		return true
 	}
-	l, _ := j.Place.List(ctx, j.Stderr) // A disk remembers only a few generations, and the place has followed them all.
+	l, _ := j.Place.List(ctx, j.Stderr) // A disk remembers only a few generations, and the destination has followed them all.
 	return len(l.States) > 0 && r.isKinOf(&l.States[len(l.States)-1])
 }
 

@@ -14,7 +14,7 @@ import (
 	"github.com/urbd/urbd/internal/backup/model"
 )
 
-// addState stores a state of a size in a folder. It differs from the one before in the block that has a number.
+// addState stores a backup of a size in a folder. It differs from the one before in the block that has a number.
 func addState(t *testing.T, path string, size, number int64, data []byte) {
 	t.Helper()
 	w, dir, err := folder.OpenWriter("", path, "")
@@ -34,7 +34,7 @@ func addState(t *testing.T, path string, size, number int64, data []byte) {
 	}
 }
 
-// The state that undoes a rollback has a block of an earlier backup, which has rotted. The volume has grown since the target.
+// The backup that undoes a rollback has a block of an earlier backup, which is corrupt. The volume has grown since the target.
 func TestUndoHasToBeReadable(t *testing.T) {
 	place, precious := backup.Place{Path: t.TempDir()}, bytes.Repeat([]byte("precious"), block.Size/8)
 	addState(t, place.Path, 1<<20, 1, bytes.Repeat([]byte{1}, block.Size))

@@ -225,7 +225,7 @@ func (r *Resource) Remember(ctx context.Context, next control.Restore) error {
 	if err := r.look(); err != nil {
 		return err
 	}
-	for _, d := range r.now.Devices { // A socket takes further clients, and the check of the state has taken its time.
+	for _, d := range r.now.Devices { // A socket takes further clients, and the check of the backup has taken its time.
 		if isNew := next.Has(int(d.Volume)) && !r.last.Has(int(d.Volume)); isNew && hasOtherClients(d) {
 			return fmt.Errorf("volume %d of %s has come into use by one of these: %s. Stop that first", d.Volume, r.name, d.Facts.Clients)
 		}

@@ -34,7 +34,7 @@ type Target interface {
 	Close() error
 }
 
-// Source is a state that is open.
+// Source is a backup that is open.
 type Source interface {
 	Read(ctx context.Context, volume int, take func(*block.Batch) error) error
 }
@@ -52,7 +52,7 @@ func Volume(ctx context.Context, from Source, v model.Volume, to Target, progres
 // mostZeroes bounds one call of Zero, so that a large hole shows progress and can be interrupted.
 const mostZeroes = 256 << 20
 
-// A writer gives a target some runs of a state's volume.
+// A writer gives a target some runs of a backup's volume.
 type writer struct {
 	ctx      context.Context
 	volume   model.Volume

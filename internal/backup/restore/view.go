@@ -13,7 +13,7 @@ import (
 	"github.com/urbd/urbd/internal/view"
 )
 
-// View returns a state as a frozen view, which reads only the blocks that are asked for, and holds each against its hash.
+// View returns a backup as a frozen view, which reads only the blocks that are asked for, and verifies each against its hash.
 // The first read that fails breaks the view. Its Close closes from.
 func View(ctx context.Context, from backup.Reader) view.View {
 	return &stateView{ctx: ctx, from: from, broken: make(chan struct{})}

@@ -9,7 +9,7 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
-// This file keeps passwords out of a state. Of a handler and of a check it holds only the name of the program. A state of
+// This file keeps passwords out of a backup. Of a handler and of a check it holds only the name of the program. A backup of
 // release 0.5 has the whole line, with shell.Blank in the place of what looked like a password.
 
 func isSecret(s config.Setting) bool { return s.Option.Name == "shared-secret" }

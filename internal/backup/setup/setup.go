@@ -16,7 +16,7 @@ import (
 	"github.com/urbd/urbd/internal/stored"
 )
 
-// The names of a state's attachments.
+// The names of a backup's attachments.
 const (
 	configName   = "resource.res"
 	serviceName  = "service.json"
@@ -25,7 +25,7 @@ const (
 
 var attachment = stored.Kind{IsIndented: true}
 
-// A Setup is what a state says of its resource. Each part may be missing, and a state of 0.4 has none.
+// A Setup is what a backup says of its resource. Each part may be missing, and a backup of 0.4 has none.
 type Setup struct {
 	// Settings are all options that the configuration has, at any level. Resource is what they mean. It is nil for a
 	// resource that was stacked on another one.
@@ -36,7 +36,7 @@ type Setup struct {
 	Schedule *farcopy.Schedule
 }
 
-// Gather returns the attachments of a state. conf may be nil. The error names the parts that are left out, which is no
+// Gather returns the attachments of a backup. conf may be nil. The error names the parts that are left out, which is no
 // reason to do without the backup.
 func Gather(conf *config.Resources, resource string) (map[string][]byte, error) {
 	files := map[string][]byte{}
@@ -144,7 +144,7 @@ func Read(files map[string][]byte) (s Setup, err error) {
 	return s, err
 }
 
-// decode returns nil if the state has no such file.
+// decode returns nil if the backup has no such file.
 func decode[T any, P interface {
 	*T
 	Check() error

@@ -38,7 +38,7 @@ const (
 	// These are the steps of the node that restores. rollback.go has its side of them.
 	stepChoose step = "choose" // Open the backup Name, and protect it from pruning.
 	stepClaim  step = "claim"  // Become Primary, and open the volumes.
-	stepWrite  step = "write"  // Write the state. The volumes have the data of the state Name, unless that is empty.
+	stepWrite  step = "write"  // Write the backup. The volumes have the data of the backup Name, unless that is empty.
 	stepLeave  step = "leave"  // Close the volumes, and go back to the role from before stepClaim.
 )
 
@@ -46,7 +46,7 @@ type request struct {
 	Do       step      `json:"Do"`
 	Resource string    `json:"Resource"`
 	Name     string    `json:"Name"`
-	Taken    time.Time `json:"Taken"` // With stepChoose, the instant of the state that is meant.
+	Taken    time.Time `json:"Taken"` // With stepChoose, the instant of the backup that is meant.
 
 	Home       *farcopy.Home `json:"Home"`
 	IsRepeated bool          `json:"IsRepeated"` // The destination is that of a schedule.
@@ -84,7 +84,7 @@ type standing struct {
 
 	Service      servicefile.Mode `json:"Service"`      // It is empty without a service.
 	IsUnfinished bool             `json:"IsUnfinished"` // A restore has not ended.
-	Restoring    string           `json:"Restoring"`    // The name of its state, if that is known.
+	Restoring    string           `json:"Restoring"`    // The name of its backup, if that is known.
 	Restore      *control.Restore `json:"Restore"`      // The record of the last restore. An agent of 0.6 does not tell.
 
 	Home       *farcopy.Home `json:"Home"`

@@ -83,7 +83,7 @@ func (j *Job) reach(host string) error {
 	return nil
 }
 
-// begin reaches the nodes, and lists the place.
+// begin reaches the nodes, and lists the destination.
 func (j *Job) begin() error {
 	if err := j.reach(j.Hosts[0]); err != nil {
 		return err
@@ -96,7 +96,7 @@ func (j *Job) begin() error {
 			}
 		}
 	}
-	near := j.find(func(n *node) bool { return n.HasDisks }) // A node without a disk often has no way to the place.
+	near := j.find(func(n *node) bool { return n.HasDisks }) // A node without a disk often has no way to the destination.
 	if near == nil {
 		return j.noSender()
 	}
@@ -215,7 +215,7 @@ func (j *Job) primaries() ([]*node, error) {
 	return slices.DeleteFunc(slices.Clone(j.nodes), func(n *node) bool { return !n.IsPrimary }), nil
 }
 
-// sender returns the node that stores the next state.
+// sender returns the node that stores the next backup.
 func (j *Job) sender() (*node, error) {
 	hasSent := func(n *node) bool {
 		newest := j.newest()

@@ -10,7 +10,7 @@ import (
 
 func TestOutcomeAfterALostWriter(t *testing.T) {
 	r := &rollback{Job: &Job{Resource: "db"}, undo: "before-rollback-2"}
-	before := control.Restore{Turn: 2, State: r.state.Name()} // An earlier rollback went to the same state.
+	before := control.Restore{Turn: 2, State: r.state.Name()} // An earlier rollback went to the same backup.
 	r.writer = &node{&remote.Session{Host: "alpha"}, standing{Restore: &before}}
 	peer := func(last control.Restore, primaries ...string) *node {
 		return &node{standing: standing{Restore: &last, Primaries: primaries}}

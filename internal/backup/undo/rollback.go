@@ -30,11 +30,11 @@ type rollback struct {
 	sender *node  // It is nil after an unfinished restore, whose data are not worth keeping.
 	undo   string // The snapshot that gets the present data. It is empty without a sender.
 
-	isChosen bool // The writer has the state open.
+	isChosen bool // The writer has the backup open.
 	hasBegun bool // replaceData has been called, which tells what it has done to the data.
 }
 
-// Rollback gives the resource the data of a snapshot or another state, after showing the plan.
+// Rollback gives the resource the data of a snapshot or another backup, after showing the plan.
 func (j *Job) Rollback(word string) (err error) {
 	defer j.close()
 	r := &rollback{Job: j}
@@ -49,7 +49,7 @@ func (j *Job) Rollback(word string) (err error) {
 	}
 	fmt.Fprintln(j.Out)
 	choice := request{Do: stepChoose, Name: r.state.Name(), Taken: r.state.Time}
-	if names := r.state.Snapshots(); len(names) > 0 { // The state of another sender may have the same name.
+	if names := r.state.Snapshots(); len(names) > 0 { // The backup of another sender may have the same name.
 		choice.Name = names[0]
 	}
 	if _, err := j.ask(r.writer, choice); err != nil {
@@ -71,7 +71,7 @@ func (j *Job) Rollback(word string) (err error) {
 	if !r.stopsService() {
 		return s.Maintain(why, r.replaceData)
 	}
-	// This leaves little to be stored while the service is stopped, and shows that the place takes a state.
+	// This leaves little to be stored while the service is stopped, and shows that the destination takes a backup.
 	if err := j.do(r.sender, stepStore, ""); err != nil {
 		return r.notKept(err)
 	}

@@ -114,7 +114,7 @@ func (j *Job) Spread(staying []string) error {
 	return nil
 }
 
-// List returns the states of the place that are snapshots.
+// List returns the backups of the destination that are snapshots.
 func (j *Job) List() ([]model.State, error) {
 	defer j.close()
 	err := j.begin()

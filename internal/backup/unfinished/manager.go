@@ -88,7 +88,7 @@ type Keeper struct {
 	isLate      bool // A peer's first note has told of the unfinished restore, so the command has not waited for this node.
 }
 
-// NewKeeper returns a keeper that does nothing until Run is called.
+// NewKeeper returns a manager that does nothing until Run is called.
 func NewKeeper(res Resource, home *kept.Home, log zerolog.Logger) *Keeper {
 	k := &Keeper{res: res, stores: home.Stores(), log: log, loadedBy: time.Now().Add(loadPatience), told: map[uint8]Note{}}
 	k.Keeper = gossip.New[Note, *Note](gossip.Record[Note]{Name: "the record of a restore", Home: home, Row: kept.Restore,

@@ -14,7 +14,7 @@ import (
 	"github.com/urbd/urbd/internal/stored/storedtest"
 )
 
-// node is a keeper whose steps the test takes.
+// node is a manager whose steps the test takes.
 type node struct {
 	*Keeper
 	t     *testing.T
@@ -80,7 +80,7 @@ func cut(nodes ...*node) {
 	settle(nodes...)
 }
 
-// settle takes steps until no keeper has work.
+// settle takes steps until no manager has work.
 func settle(nodes ...*node) {
 	for rounds, isBusy := 0, true; isBusy; rounds++ {
 		if isBusy = false; rounds > 20 {

@@ -9,7 +9,7 @@ import (
 	"github.com/urbd/urbd/internal/backup/setup"
 )
 
-// attachments returns what a state holds beside its volumes. It reads the files anew for each state, and calls warn if a
+// attachments returns what a backup holds beside its volumes. It reads the files anew for each backup, and calls warn if a
 // part is left out.
 func (c command) attachments(resource string, warn func(string)) map[string][]byte {
 	conf, confErr := c.LoadConfig()

@@ -117,7 +117,7 @@ func (c command) backup() int {
 	}
 	ctx, stop := verb.Interruptible()
 	defer stop()
-	context.AfterFunc(ctx, stop) // A second signal ends the program at once, which harms no state.
+	context.AfterFunc(ctx, stop) // A second signal ends the program at once, which harms no backup.
 	switch mode {
 	case "list":
 		err = c.listStates(ctx, o)
@@ -135,7 +135,7 @@ func (c command) backup() int {
 	return c.reportBackup(ctx, err)
 }
 
-// backupOptions reads the command line, or in the mode "unit" a schedule. The resource may be missing only where the place names it.
+// backupOptions reads the command line, or in the mode "unit" a schedule. The resource may be missing only where the destination names it.
 func (c command) backupOptions(mode string) (o backup.Options, err error) {
 	words, needsResource := c.Words, mode == "" || mode == "every" || mode == "repair"
 	incomplete := fmt.Errorf("give a resource and a folder, as in: %s backup r0 vault:/srv/backup/r0", c.Program)
@@ -189,7 +189,7 @@ func (c command) scratch() (folder string, limit int64, err error) {
 	return c.First("scratch"), limit, nil
 }
 
-// keepOptions returns nil if the folder's rule is to stay.
+// keepOptions returns nil if the folder's retention policy is to stay.
 func (c command) keepOptions() (*backup.Keep, error) {
 	var k backup.Keep
 	counts := map[string]*int{"keep-last": &k.Last, "keep-minutely": &k.Minutely, "keep-hourly": &k.Hourly,

@@ -15,7 +15,7 @@ import (
 
 // This file has the modes of the verb backup that maintain a destination, and make no new backup.
 
-// confirmRule names the states that a new rule would remove, and asks. next is as for model.Listing.Removes.
+// confirmRule names the backups that a new retention policy would remove, and asks. next is as for model.Listing.Removes.
 func (c command) confirmRule(l model.Listing, rule backup.Keep, next time.Time) error {
 	lost := l.Removes(rule, next)
 	if len(lost) == 0 {

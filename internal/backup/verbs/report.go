@@ -45,7 +45,7 @@ func (c command) printBackup(o backup.Options, r backup.Result) {
 	}
 }
 
-// checkOwner refuses a state of another resource than the one that was named, if one was.
+// checkOwner refuses a backup of another resource than the one that was named, if one was.
 func checkOwner(o backup.Options, s model.State) error {
 	if o.Resource != "" && !backup.IsNameOf(o.Resource, s.Resource) {
 		return fmt.Errorf("%s: %w: it has the resource %q. Check the name of the folder", o.Place, backup.ErrForeign, s.Resource)
@@ -181,7 +181,7 @@ func (c command) checkState(ctx context.Context, o backup.Options) error {
 	return adviseOnDamage(o.Place, err)
 }
 
-// readState returns the state also after an error, if it could be opened.
+// readState returns the backup also after an error, if it could be opened.
 func (c command) readState(ctx context.Context, o backup.Options, word string) (s model.State, _ error) {
 	r, err := o.Place.Open(ctx, word, c.Err)
 	if err != nil {
@@ -204,7 +204,7 @@ func (c command) readState(ctx context.Context, o backup.Options, word string) (
 	return s, nil
 }
 
-// adviseOnDamage adds the next step to an error of a command that reads a state.
+// adviseOnDamage adds the next step to an error of a command that reads a backup.
 func adviseOnDamage(place backup.Place, err error) error {
 	if !errors.Is(err, backup.ErrDamaged) || stored.IsRefused(err) {
 		return err

@@ -59,7 +59,7 @@ func UndoHandler(call *verb.Call) remote.Handler {
 	}})
 }
 
-// undoJob returns the job for the resource of the first word, or an exit code that is not 0. placeOption may name a place.
+// undoJob returns the job for the resource of the first word, or an exit code that is not 0. placeOption may name a destination.
 func (c command) undoJob(placeOption string) (*undo.Job, int) {
 	t, hosts, code := c.OnAllNodes()
 	if code != 0 {

@@ -78,7 +78,7 @@ func expect(t *testing.T, n *native.Node, at int64, fill byte) {
 
 const rotten = 0xee
 
-// rot changes a block on the disk of a node, behind the back of its daemon.
+// corruption changes a block on the disk of a node, behind the back of its daemon.
 func rot(t *testing.T, n *native.Node, at int64) {
 	t.Helper()
 	f, err := os.OpenFile(n.Disk(0).Path, os.O_WRONLY|unix.O_SYNC, 0)
@@ -88,7 +88,7 @@ func rot(t *testing.T, n *native.Node, at int64) {
 	must(t, err)
 }
 
-// expectChecked shows that a Primary's disk keeps checksums: a block that rots there is read from the peer.
+// expectChecked shows that a Primary's disk keeps checksums: a block that becomes corrupt there is read from the peer.
 func expectChecked(t *testing.T, n *native.Node, at int64) {
 	t.Helper()
 	write(t, n, at, 1)

@@ -6,7 +6,7 @@ import (
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-// Each disk has a rotten block that nobody has read. Only checksums that have moved with the meta data can tell which.
+// Each disk has a corrupt block that nobody has read. Only checksums that have moved with the meta data can tell which.
 func TestChecksumsMoveWithTheMetaData(t *testing.T) {
 	const grownMB = 32
 	down := func(c *native.Cluster) {
@@ -63,7 +63,7 @@ func TestChecksumsMoveWithTheMetaData(t *testing.T) {
 			step(t, c)
 			c.InSync()
 			expect(t, a, 9*mib, 2)
-			change(t, a, "secondary", r0) // The mend may still be under way.
+			change(t, a, "secondary", r0) // The repair may still be under way.
 			change(t, b, "primary", r0)
 			expect(t, b, 13*mib, 3)
 			says(t, b.Run("urbdadm", "scrub", r0), "equal")

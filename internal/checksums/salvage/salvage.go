@@ -118,7 +118,7 @@ func (f *File) add(c view.Copy) error {
 type Verdict struct {
 	Accepted   int
 	Good       int // This node's copy was good already.
-	Elsewhere  int // Another disk has a good copy, from which the block is mended.
+	Elsewhere  int // Another disk has a good copy, from which the block is repaired.
 	Unreadable int // No copy is good, and this node's disk cannot read its own.
 }
 

@@ -48,7 +48,7 @@ func TestTwoDisksWithChecksums(t *testing.T) {
 	awaitChecksums(t, alpha, "an empty volume lacks nothing", covers(0))
 	volume := fill(t, c, 12)
 
-	// Blocks rot on both disks, and one loses its checksum by a discard and a partial write.
+	// Blocks become corrupt on both disks, and one loses its checksum by a discard and a partial write.
 	run := 8
 	if *muchDamage {
 		run = 3 * mib / block // That is more than a disk may have bad sectors.
@@ -66,7 +66,7 @@ func TestTwoDisksWithChecksums(t *testing.T) {
 		t.Errorf("beta has given its disk up:\n%s", log)
 	}
 
-	// A crash costs beta its checksums. It learns them again, and a block that has rotted meanwhile is mended.
+	// A crash costs beta its checksums. It backfills them again, and a block that becomes corrupt meanwhile is repaired.
 	if err := volume.Do(native.Write, native.FUA, 0, pattern(0, block)); err != nil { // So the region is open.
 		t.Fatal(err)
 	}
@@ -77,7 +77,7 @@ func TestTwoDisksWithChecksums(t *testing.T) {
 	awaitChecksums(t, beta, "all are backfilled, and the count has outlasted the crash", func(c *health.Checksums) bool { return c.Mended == uint64(run)+1 && covers(12*mib)(c) })
 	diskHas(t, 0, pattern(0, 12*mib), alpha, beta)
 
-	// Both copies rot.
+	// Both copies become corrupt.
 	put(t, alpha.Disk(0), rotten(4), 2*mib)
 	put(t, beta.Disk(0), rotten(5), 2*mib)
 	scrub(t, alpha, r0, 1, "it fails its checksum on alpha and beta; no disk has a good copy", "--copy-out 2097152")

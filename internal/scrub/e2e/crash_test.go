@@ -81,7 +81,7 @@ func awaitSaved(t *testing.T, n *native.Node, offsets ...int64) (command string)
 	return command
 }
 
-// The resync after a crash copies a rotten block over the good one, in either direction. The target has saved that block,
+// The resync after a crash copies a corrupt block over the good one, in either direction. The target has saved that block,
 // and none that is known to have been written.
 func TestResyncAfterCrashSavesTheGoodCopy(t *testing.T) {
 	c := native.New(t, native.Options{DiskMB: 16})
@@ -103,7 +103,7 @@ func TestResyncAfterCrashSavesTheGoodCopy(t *testing.T) {
 	write(t, c, 0, mib, pattern(mib, block))
 	scrub(t, beta, command, 1, "stays as it is")
 
-	// The survivor is the source. One of its blocks has rotted, and a range reads as zeroes, so that it is not even sent.
+	// The survivor is the source. One of its blocks is corrupt, and a range reads as zeroes, so that it is not even sent.
 	write(t, c, 0, 5*mib, pattern(5*mib, block))
 	write(t, c, 0, 6*mib, slices.Concat(rotten(3), make([]byte, 256<<10-block)))
 	crash(c, alpha)
@@ -123,7 +123,7 @@ func TestResyncAfterCrashSavesTheGoodCopy(t *testing.T) {
 	diskHas(t, 6*mib, rotten(3), alpha, beta)
 }
 
-// In a cluster the new Primary has the rotten block, and the crashed node saves its own.
+// In a cluster the new Primary has the corrupt block, and the crashed node saves its own.
 func TestResyncAfterCrashInACluster(t *testing.T) {
 	c := native.New(t, native.Options{Nodes: threeNodes, Diskless: threeNodes[2:], DiskMB: 16, More: majority})
 	alpha, beta := c.Nodes[0], c.Nodes[1]
@@ -141,8 +141,8 @@ func TestResyncAfterCrashInACluster(t *testing.T) {
 	diskHas(t, 0, pattern(0, 2*mib), alpha, beta)
 }
 
-// With checksums the survivor's rot is not copied. The crashed node's own copies fit the survivor's checksums, so the resync
-// ends, and mends the survivor. That holds for a bad sector too. Nor is the rot of the crashed node copied, when that is the source.
+// With checksums the survivor's corruption is not copied. The crashed node's own copies fit the survivor's checksums, so the resync
+// ends, and repairs the survivor. That holds for a bad sector too. Nor is the corruption of the crashed node copied, when that is the source.
 func TestResyncAfterCrashWithChecksums(t *testing.T) {
 	c := native.New(t, native.Options{DiskMB: 16, Checksums: true, Faults: true})
 	alpha, beta := c.Nodes[0], c.Nodes[1]

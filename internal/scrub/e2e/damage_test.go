@@ -15,8 +15,8 @@ import (
 
 var muchDamage = flag.Bool("scrub.much", false, "corrupt 1,000 blocks and let 100 sectors fail, and not a tenth of that")
 
-// Blocks rot and sectors fail on all three disks, while fio writes and checks the even blocks of the volume. The damage
-// hits the odd blocks, which fio has written before. So only the scrub can mend it, and each range that it compares is in use.
+// Blocks become corrupt and sectors fail on all three disks, while fio writes and checks the even blocks of the volume. The damage
+// hits the odd blocks, which fio has written before. So only the scrub can repair it, and each range that it compares is in use.
 func TestDamageOnAllDisksUnderLoad(t *testing.T) {
 	rot, bad, mibs := 100, 10, int64(4)
 	if *muchDamage {
@@ -59,7 +59,7 @@ func TestDamageOnAllDisksUnderLoad(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	// The judge sees the damage, and urbd does not: it serves a rotten block like any other.
+	// The checker sees the damage, and urbd does not: it serves a corrupt block like any other.
 	if o := a.Fails(fio(block, "--verify_only=1")...); !strings.Contains(o.Stderr, "verify") {
 		t.Fatalf("fio has failed for another reason than wrong data: %+v", o)
 	}

@@ -21,7 +21,7 @@ import (
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-// These tests let blocks rot whose checksums a crash, a partial write or damage has put in doubt.
+// These tests corrupt blocks that a crash, a partial write or damage has left unverified.
 
 const filled = 8 * mib
 
@@ -139,7 +139,7 @@ func TestACrashOfThePrimarysDaemonSpreadsNoRot(t *testing.T) {
 	awaitOnAllDisks(t, c, 0, pattern(0, 2*mib))
 }
 
-// Each disk has a rotten block inside the extent of the activity log, and one outside.
+// Each disk has a corrupt block inside the extent of the activity log, and one outside.
 func TestAPowerCutOfAllNodesSpreadsNoRot(t *testing.T) {
 	c, alpha, beta := storedPair(t, native.Options{})
 	cutPower(c, func() {
@@ -177,7 +177,7 @@ func TestRotOutsideTheLogIsNotServedAfterACrash(t *testing.T) {
 	awaitChecksums(t, alpha, "the block counts as repaired", func(c *health.Checksums) bool { return c.Mended == 1 && covers(filled)(c) })
 }
 
-// The copy of beta fits its checksum, and alpha has lost its own. But alpha has answered a write that beta has never got.
+// The copy of beta matches its checksum, and alpha has lost its own. But alpha has answered a write that beta has never got.
 func TestAnOlderCopyLosesAlthoughItFits(t *testing.T) {
 	newer := rotten(9)
 	expectNewer := func(t *testing.T, c *native.Cluster) {
@@ -291,7 +291,7 @@ func TestAWriteOfAPartOfABlockHidesNoRot(t *testing.T) {
 	})
 }
 
-// Three blocks that were never written whole rot, and are then written in part. So no disk has a checksum of them.
+// Three blocks that were never written whole become corrupt, and are then written in part. So no disk has a checksum of them.
 func TestADisputeIsAStoredFinding(t *testing.T) {
 	c, alpha, beta := storedPair(t, native.Options{})
 	offsets := []int64{10 * mib, 11 * mib, 13 * mib}
@@ -460,7 +460,7 @@ func TestOneRottenBlockIsNoDirectWrite(t *testing.T) {
 	awaitFinding(t, alpha, health.DiskErrors, "Rotten blocks that were mended: 1.")
 }
 
-// Both disks are refused, because each has rot where a mount would write. Every block still has a good copy.
+// Both disks are refused, because each has corruption where a mount would write. Every block still has a good copy.
 func TestAnAcceptedDiskHasItsRotMended(t *testing.T) {
 	c, alpha, beta := storedPair(t, native.Options{})
 	down(c)

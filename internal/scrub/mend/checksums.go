@@ -12,7 +12,7 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file has what the stored checksums of the disks add to a comparison and to a mend.
+// This file has what the stored checksums of the disks add to a comparison and to a repair.
 
 // withCheck returns a bit for each node whose copy has the given result of the checksum test.
 func (b Block) withCheck(check look.Check) (nodes uint32) {
@@ -56,7 +56,7 @@ func (b Block) IsDisputed() bool {
 	return b.Differs() && !isSettled
 }
 
-// Wrong returns the nodes whose copies the checksums show to be wrong. Such a copy is rotten, or loses against one that fits.
+// Wrong returns the nodes whose copies the checksums show to be wrong. Such a copy is corrupt, or loses against one that fits.
 func (b Block) Wrong() []uint8 {
 	winner, isSettled := b.settled()
 	return b.nodes(func(c look.Copy) bool {
@@ -108,7 +108,7 @@ func (c *comparison) learn(ctx context.Context, request look.Request, learners u
 // ErrUnreadable says that a disk cannot read a range at all.
 var ErrUnreadable = errors.New("the disk cannot read the range")
 
-// ReadAsIs returns what the good disk of a node has in a range of up to 1 MiB, whether or not that fits its checksums.
+// ReadAsIs returns what the good disk of a node has in a range of up to 1 MiB, whether or not that matches its checksums.
 func (v Volume) ReadAsIs(ctx context.Context, r Range, node uint8) ([]byte, error) {
 	request, data := r.request(look.Data), make([]byte, r.Bytes)
 	request.From, request.AsIs = node, true
@@ -119,7 +119,7 @@ func (v Volume) ReadAsIs(ctx context.Context, r Range, node uint8) ([]byte, erro
 	return data, err
 }
 
-// salvage fills data with the sectors of a lost block that can still be read from a copy which is not rotten.
+// salvage fills data with the sectors of a lost block that can still be read from a copy which is not corrupt.
 func (v Volume) salvage(ctx context.Context, b Block, data []byte) error {
 	for _, c := range b.Copies {
 		if c.Check == look.Fails {

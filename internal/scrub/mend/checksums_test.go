@@ -197,7 +197,7 @@ func TestWhatChecksumsDecide(t *testing.T) {
 	}
 }
 
-// Both disks have a bad sector in a block. The one with checksums cannot check the other sectors, of which one has rotted.
+// Both disks have a bad sector in a block. The one with checksums cannot check the other sectors, of which one is corrupt.
 func TestAnUncheckedSectorOutvotesNobody(t *testing.T) {
 	c := newSummed(false, true)
 	c.learn(t, 2)

@@ -10,9 +10,9 @@ import (
 
 // This file finds the blocks of a range whose copies are not all readable and equal.
 
-// ExtentBytes is the size of an extent of the activity log. A mend is a write, so a crash during a mend leads to a resync
+// ExtentBytes is the size of an extent of the activity log. A repair is a write, so a crash during a repair leads to a resync
 // of its whole extent. Compare should therefore be given a whole extent: it has the disks keep all differing blocks out
-// of that resync before the first one is mended.
+// of that resync before the first one is repaired.
 const ExtentBytes = 4 << 20
 
 // fanOut is into how many parts a range is cut to narrow it down. A bad sector is read once on each level, and such a
@@ -94,7 +94,7 @@ func (c *comparison) compare(ctx context.Context, r Range, size uint32) error {
 		}
 		return c.compareParts(ctx, r, size)
 	case b.IsLost() && r.Bytes > seen.Block && len(b.Rotten()) == 0:
-		// Each disk may have lost another sector. A rotten block stays whole: the write of a sector would end its checksum.
+		// Each disk may have lost another sector. A corrupt block stays whole: the write of a sector would end its checksum.
 		return c.compareParts(ctx, r, seen.Block)
 	case seen.HasOtherPrimary && b.Differs():
 		if lasts, err := c.lasts(ctx, b); !lasts {
@@ -140,7 +140,7 @@ func (b Block) nodes(meets func(look.Copy) bool) (nodes []uint8) {
 	return nodes
 }
 
-// Unreadable returns the nodes whose disks cannot read the block, or have a rotten copy.
+// Unreadable returns the nodes whose disks cannot read the block, or have a corrupt copy.
 func (b Block) Unreadable() []uint8 { return b.nodes(func(c look.Copy) bool { return c.IsUnreadable }) }
 
 // IsLost reports whether no good disk can read the block.

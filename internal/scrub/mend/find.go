@@ -46,7 +46,7 @@ type RawCopy struct {
 	HasGaps  bool // Data has zeroes for the sectors that the disk cannot read.
 }
 
-// CopiesAsTheyAre returns what each good disk has of a block, whether or not that fits its checksum.
+// CopiesAsTheyAre returns what each good disk has of a block, whether or not that matches its checksum.
 func (v Volume) CopiesAsTheyAre(ctx context.Context, r Range) (copies []RawCopy, _ error) {
 	seen, err := v.look(ctx, r.request(look.Sums), nil)
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 
 // This file chooses the winner among the copies of a block, and writes it.
 
-// Policy says which readable copies may be overwritten. Unreadable and rotten ones always are, and with Save also
+// Policy says which readable copies may be overwritten. Unreadable and corrupt ones always are, and with Save also
 // those that lose against a checksum.
 type Policy struct {
 	Repair bool   // A majority of all configured disks wins.
@@ -27,7 +27,7 @@ type Policy struct {
 	Save func(Change) error
 }
 
-// Change is a mend that overwrites readable or rotten copies.
+// Change is a repair that overwrites readable or corrupt copies.
 type Change struct {
 	Offset uint64
 	Winner []byte
@@ -106,7 +106,7 @@ func (v Volume) saveLosers(ctx context.Context, b Block, winner look.Copy, data 
 		case c.Check == look.Fails && p.Save != nil:
 			if change.Losers[c.Node], err = v.ReadAsIs(ctx, b.Range, c.Node); errors.Is(err, ErrUnreadable) {
 				err = errChanged
-			} else if bytes.Equal(change.Losers[c.Node], data) { // Its checksum is wrong, or another mend was quicker.
+			} else if bytes.Equal(change.Losers[c.Node], data) { // Its checksum is wrong, or another repair was quicker.
 				delete(change.Losers, c.Node)
 			}
 		case !c.IsUnreadable && c.Sum != winner.Sum:
@@ -126,7 +126,7 @@ func (v Volume) saveLosers(ctx context.Context, b Block, winner look.Copy, data 
 	return nil
 }
 
-// fetch reads a copy, and holds it against its digest. So a winner is never damaged on its way.
+// fetch reads a copy, and verifies it against its digest. So a winner is never damaged on its way.
 func (v Volume) fetch(ctx context.Context, r Range, c look.Copy, data []byte) error {
 	request := r.request(look.Data)
 	request.From = c.Node
@@ -160,7 +160,7 @@ func (v Volume) replace(ctx context.Context, b Block, data []byte) error {
 	// Another disk can read the block. Only one disk goes at a time, so that two never give up in favour of each other.
 	request = b.request(look.Sums)
 	request.Tested = 1 << after.Unreadable()[0]
-	if _, err := v.look(ctx, request, nil); !errors.Is(err, ErrInterrupted) { // The loss of the disk drops the look.
+	if _, err := v.look(ctx, request, nil); !errors.Is(err, ErrInterrupted) { // The loss of the disk drops the comparison.
 		return err
 	}
 	return nil

@@ -12,7 +12,7 @@ import (
 	"github.com/urbd/urbd/replication/look"
 )
 
-// A scrub and the mend of a bad sector narrow the same block down, the one a sector ahead of the other.
+// A scrub and the repair of a bad sector narrow the same block down, the one a sector ahead of the other.
 func TestNeighbourOfLostSectorIsNotLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const lost = 1024

@@ -248,7 +248,7 @@ func (c *scrubCall) stepToOnePrimary() string {
 	return fmt.Sprintf("Run 'urbdadm primary %s' on one node first.", c.res.Name)
 }
 
-// printErrand says what has become of an errand, and returns its exit code.
+// printErrand says what has become of a one-off job, and returns its exit code.
 func (c *scrubCall) printErrand(s *control.Scrub) int {
 	o := s.Options
 	switch {

@@ -407,7 +407,7 @@ func (c *scrubCall) beginAndFollow(ctx context.Context, o control.ScrubOptions) 
 	}
 }
 
-// follow shows the progress of the latest scrub or errand until it ends or has waited for long. isOver is false after Ctrl-C.
+// follow shows the progress of the latest scrub or one-off job until it ends or has waited for long. isOver is false after Ctrl-C.
 func (c *scrubCall) follow(ctx context.Context, isErrand bool) (s *control.Scrub, isOver bool, err error) {
 	bar := progressBar{line: terminal.NewLine(c.Err)}
 	defer bar.line.Set("")

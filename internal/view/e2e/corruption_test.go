@@ -25,7 +25,7 @@ func TestViewNeverShowsRot(t *testing.T) {
 	shows(t, v, 10*block+1, 1, 100)
 	shows(t, v, 0, 1, mib)
 	awaitBlocks(t, beta, 1, 10*block, 12*block, 13*block)
-	shows(t, v, 0, 1, mib) // The mends were writes, for which the view has kept the rotten blocks.
+	shows(t, v, 0, 1, mib) // The repairs were writes, for which the view has kept the corrupt blocks.
 
 	punchHole(t, beta, mib, 32*block)
 	for at := int64(mib); at < 2*mib; {
@@ -63,7 +63,7 @@ func TestViewNeverShowsRot(t *testing.T) {
 	load.End(t)
 	check(t, thawed.Close())
 
-	// Nobody mends a block while no node is Primary.
+	// Nobody repairs a block while no node is Primary.
 	check(t, volume.Close())
 	secondary(t, alpha)
 	beta.Rot(0, mib+100*block)

@@ -96,7 +96,7 @@ type Answer struct {
 type Copy struct {
 	Node         string `json:"Node"`
 	IsLocal      bool   `json:"IsLocal"`
-	IsRotten     bool   `json:"IsRotten"`     // It does not fit its checksum.
+	IsRotten     bool   `json:"IsRotten"`     // It does not match its checksum.
 	IsUnreadable bool   `json:"IsUnreadable"` // The disk cannot read some of its sectors. Data has zeroes for those.
 	Data         []byte `json:"Data"`
 }

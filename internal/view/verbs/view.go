@@ -57,7 +57,7 @@ func (c command) view() int {
 	return c.serve(v, "/run", words)
 }
 
-// viewState runs the command on a state of a backup. That needs neither a daemon nor root.
+// viewState runs the command on a backup. That needs neither a daemon nor root.
 func (c command) viewState() int {
 	place, err := backup.FindPlace(c.First("from"))
 	if err == nil {

@@ -262,7 +262,7 @@ func (o *Opened) sendOld(out *bufio.Writer, old engine.OldBlocks) error {
 	}
 }
 
-// sendFailedSums tells the owner and the daemon which of some old blocks do not fit their checksums, if the engine has
+// sendFailedSums tells the owner and the daemon which of some old blocks do not match their checksums, if the engine has
 // found that any does not.
 func (o *Opened) sendFailedSums(out *bufio.Writer, old engine.OldBlocks) {
 	if old.Sums == nil {

@@ -12,8 +12,8 @@ import (
 )
 
 // BenchmarkFarCopy keeps a far copy every 30 seconds, over 100 Mbit/s with 50 ms in each direction, while fio writes 3 MiB/s
-// of random blocks that cannot be compressed. It reports the greatest age of the newest state. That is taken from the
-// sender's status, which learns of a state a moment after the folder has it.
+// of random blocks that cannot be compressed. It reports the greatest age of the newest backup. That is taken from the
+// sender's status, which learns of a backup a moment after the folder has it.
 func BenchmarkFarCopy(b *testing.B) {
 	s := newSite(b, lab.Options{DiskMB: 1024, Wire: true})
 	line := fault.Line{MBit: 100, Delay: 50 * time.Millisecond}

@@ -8,7 +8,7 @@ import (
 	"github.com/urbd/urbd/scripts/test/native/fault"
 )
 
-// The receiver is killed behind a real ssh, in the middle of a state.
+// The receiver is killed behind a real ssh, in the middle of a backup.
 func TestReceiverIsKilled(t *testing.T) {
 	s := newSite(t, lab.Options{DiskMB: 16, Wire: true})
 	const backup = "urbdadm backup demo far:/srv/backup"

@@ -99,7 +99,7 @@ func statusOn(m *servicelab.Machine) (s farcopy.Status) {
 	return s.Shifted((time.Since(s.Written) - (servicefile.Now() - s.At)).Round(time.Minute))
 }
 
-// awaitState waits until a machine knows of a state that is taken from now on, and returns its sender.
+// awaitState waits until a machine knows of a backup that is taken from now on, and returns its sender.
 func awaitState(t testing.TB, m *servicelab.Machine) (sender string) {
 	t.Helper()
 	return awaitStatus(t, m).Sender
@@ -117,7 +117,7 @@ func awaitStatus(t testing.TB, m *servicelab.Machine) (s farcopy.Status) {
 	return s
 }
 
-// restoreNewest writes the newest state to /srv/restored.img on far.
+// restoreNewest writes the newest backup to /srv/restored.img on far.
 func (s site) restoreNewest() {
 	s.far.Sh("rm -f /srv/restored.img; urbdadm restore /srv/backup /srv/restored.img")
 }

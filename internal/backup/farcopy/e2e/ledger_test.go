@@ -15,7 +15,7 @@ import (
 )
 
 // A ledger is a load that writes one block at a time all over a volume. It knows every content that the volume has had, also
-// through rollbacks and resizes, so it can judge each byte of a state.
+// through rollbacks and resizes, so it can check each byte of a backup.
 type ledger struct {
 	socket  atomic.Pointer[string] // It is that of the Primary.
 	stops   atomic.Bool

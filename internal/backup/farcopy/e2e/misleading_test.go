@@ -11,7 +11,7 @@ import (
 	"github.com/urbd/urbd/scripts/lab/servicelab"
 )
 
-// This file has the troubles in which a whole state is not what it seems: of another time, another cluster, or half a restore.
+// This file has the troubles in which an intact backup is not what it seems: of another time, another cluster, or half a restore.
 
 // someOffset is from minutes to years, ahead or behind.
 func (w *storm) someOffset() time.Duration {

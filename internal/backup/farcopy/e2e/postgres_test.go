@@ -26,7 +26,7 @@ const (
 		`union all select sum(bbalance) from pgbench_branches union all select sum(delta) from pgbench_history) sums"`
 )
 
-// The state that is restored is the last of several, so it consists of changes that were noted under the load.
+// The backup that is restored is the last of several, so it consists of changes that were noted under the load.
 func TestPostgresRecovers(t *testing.T) {
 	s := newSite(t, lab.Options{DiskMB: 192})
 	alpha, far := s.alpha, s.far

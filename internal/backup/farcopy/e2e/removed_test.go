@@ -28,7 +28,7 @@ func awaitSaid(t *testing.T, m *servicelab.Machine, script, want string) (text s
 	return text
 }
 
-// beta is cut off, alpha writes and sends a state, and then alpha and gamma lose power. beta goes on with new nodes.
+// beta is cut off, alpha writes and sends a backup, and then alpha and gamma lose power. beta goes on with new nodes.
 func TestRemovedNodesComeBack(t *testing.T) {
 	if !*wayBack {
 		t.Skip("it takes more than a minute: make long JOB=removed-nodes")

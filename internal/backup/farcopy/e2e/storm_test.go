@@ -30,7 +30,7 @@ type storm struct {
 	load    *diary
 	primary *servicelab.Machine
 
-	// health cannot know of a trouble before its unit has looked again, nor of rot before that has been read back.
+	// health cannot know of a trouble before its unit has looked again, nor of corruption before that has been read back.
 	changed   time.Time
 	fromState int64
 	counts    map[string]int
@@ -38,7 +38,7 @@ type storm struct {
 
 // TestBackupStorm is a part of "make long JOB=backup-storm". TestEvery has a short storm.
 //
-// Whenever health calls the backup good, the newest state has to restore and to be as young as health says. After each
+// Whenever health calls the backup good, the newest backup has to restore and to be as young as health says. After each
 // trouble the backup has to become good again on every node.
 func TestBackupStorm(t *testing.T) {
 	seconds, _ := strconv.Atoi(os.Getenv("URBD_STORM"))
@@ -168,7 +168,7 @@ func (w *storm) judge(m *servicelab.Machine) (v verdict) {
 	return v
 }
 
-// checkRestore demands that the newest state shows the volume as it was after some step, and no earlier one than least.
+// checkRestore demands that the newest backup shows the volume as it was after some step, and no earlier one than least.
 func (w *storm) checkRestore(least int64) error {
 	const path = "/var/tmp/judged.img"
 	if text, code := w.far.TrySh("rm -f " + path + "; urbdadm restore /srv/backup " + path); code != 0 {

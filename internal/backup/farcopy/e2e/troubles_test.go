@@ -18,7 +18,7 @@ type effect int
 
 const (
 	isFound    effect = iota // No node calls the backup good.
-	isOvercome               // New states are stored, and restore.
+	isOvercome               // New backups are stored, and restore.
 	isBorne                  // Either may happen.
 )
 
@@ -66,7 +66,7 @@ func (w *storm) loseFolder() func() {
 	}
 }
 
-// withoutViews keeps the senders from making states, by leaving them no room for a view.
+// withoutViews keeps the senders from making backups, by leaving them no room for a view.
 func (w *storm) withoutViews() (mend func()) {
 	const scratch = "/var/tmp"
 	senders := servicelab.Machines{w.alpha, w.beta}
@@ -103,10 +103,10 @@ func (w *storm) damageCatalog() func() {
 	return func() { w.check(os.WriteFile(path, text, 0o600)) }
 }
 
-// anchor fills blocks that the load never writes, so that every state needs the layer that has them.
+// anchor fills blocks that the load never writes, so that every backup needs the layer that has them.
 var anchor = bytes.Repeat([]byte("anchor. "), cellSize/8)
 
-// spoilByte can leave the file's dates as they are, as when the disk rots. tmpfs does not notice a write to a mapped page
+// spoilByte can leave the file's dates as they are, as when the disk becomes corrupt. tmpfs does not notice a write to a mapped page
 // that has been read before.
 func (w *storm) spoilByte(path string, at int, isSilent bool) {
 	file, err := os.OpenFile(path, os.O_RDWR, 0)
@@ -141,7 +141,7 @@ func (w *storm) spoilLayer(isSilent bool) func() {
 		if spoiled == 0 {
 			w.t.Fatal("no layer has the anchor")
 		}
-		// One state may not have been seen yet, the next one's backup finds the damage, and the third is healed.
+		// One backup may not have been seen yet, the next one finds the damage, and the third is healed.
 		w.fromState = max(statusOn(w.alpha).State, statusOn(w.beta).State) + 3
 	})
 	return func() {}

@@ -65,7 +65,7 @@ func TestSnapshotAndRollback(t *testing.T) {
 	alpha.Sh("echo old >/srv/db/file")
 	beta.Sh("cp -p /var/lib/urbd/places/demo.json /run/earlier.json")
 	expect(t, gamma.Sh(take), "The earlier snapshots stay in beta:/srv/own")
-	beta.Sh("cp -p /run/earlier.json /var/lib/urbd/places/demo.json") // beta has missed the change of the place.
+	beta.Sh("cp -p /run/earlier.json /var/lib/urbd/places/demo.json") // beta has missed the change of the destination.
 	refused(t, gamma, take, "has the name before-upgrade already")
 	expect(t, beta.Sh(list), "before-upgrade", "whole")
 	alpha.Sh("echo new >/srv/db/file")

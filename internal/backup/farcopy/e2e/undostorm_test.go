@@ -33,7 +33,7 @@ type undoStorm struct {
 	primary *servicelab.Machine
 	diskMB  int
 
-	place  string // These words name the place on far, with its keys.
+	place  string // These words name the destination on far, with its keys.
 	restic string // This command runs restic on the repository. It is empty for a folder.
 
 	snapshots map[string][]byte   // These have to be listed, and to have these data.
@@ -44,8 +44,8 @@ type undoStorm struct {
 
 // TestUndoStorm is "make long JOB=undo-storm".
 //
-// The load knows each content that the volume has had. After each round every new state is restored, and has to equal one
-// of those that is no older than its date. All states are restored again after a pruning and at the end. No snapshot may
+// The load knows each content that the volume has had. After each round every new backup is restored, and has to equal one
+// of those that is no older than its date. All backups are restored again after a pruning and at the end. No snapshot may
 // vanish or change, and each rollback has to leave the volume as its snapshot, and a snapshot that undoes it. After each
 // kill the storm removes restic's locks, in place of waiting for 30 minutes.
 func TestUndoStorm(t *testing.T) {
@@ -188,10 +188,10 @@ func (w *undoStorm) states() (states []listedState) {
 	return states
 }
 
-// keyOf tells apart the states of two senders, which may have one name.
+// keyOf tells apart the backups of two senders, which may have one name.
 func keyOf(s listedState) string { return fmt.Sprint(s.Name, " of ", s.Time.UnixNano()) }
 
-// judge restores each listed state that it has not seen yet, or all of them. It returns the snapshots that are new.
+// judge restores each listed backup that it has not seen yet, or all of them. It returns the snapshots that are new.
 func (w *undoStorm) judge(isAgain bool) (taken map[string]listedState) {
 	w.t.Helper()
 	taken = map[string]listedState{}
@@ -234,7 +234,7 @@ func (w *undoStorm) judge(isAgain bool) (taken map[string]listedState) {
 	return taken
 }
 
-// restore returns nil if the rule has removed the state meanwhile.
+// restore returns nil if the retention policy has removed the backup meanwhile.
 func (w *undoStorm) restore(s listedState, word string) []byte {
 	w.t.Helper()
 	w.names++

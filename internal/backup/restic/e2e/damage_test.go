@@ -173,7 +173,7 @@ func TestDamagedSettingsCostNothing(t *testing.T) {
 	s.sh(backUp+"; urbdadm backup --list $PLACE $KEYS", "Backups in the repository: 2.", "--keep-last 9")
 }
 
-// The packs of the note of the settings belong to no state.
+// The packs of the note of the settings belong to no backup.
 func TestRepairRemovesDamageThatNoStateNeeds(t *testing.T) {
 	needLongRun(t)
 	s := newSite(t)

@@ -124,7 +124,7 @@ func TestTroubles(t *testing.T) {
 	s.sh(backUp+"; urbdadm backup --check $PLACE $KEYS", "Backups in the repository: 1.", "matches its hash")
 }
 
-// What 0.6 has stored has to open for ever. The sample has a snapshot that was pinned and unpinned, and a backup with a new rule.
+// What 0.6 has stored has to open for ever. The sample has a snapshot that was pinned and unpinned, and a backup with a new retention policy.
 func TestStoredBy06(t *testing.T) {
 	s := newSite(t)
 	want := make([]byte, 20930560)
@@ -190,7 +190,7 @@ func TestDamageIsNotedByWhoeverMeetsIt(t *testing.T) {
 	}
 }
 
-// Another cluster has sent the newest state. The advice has to be a command that exists.
+// Another cluster has sent the newest backup. The advice has to be a command that exists.
 func TestSnapshotNamesTheForcedBackup(t *testing.T) {
 	needLongRun(t)
 	s := newSite(t)

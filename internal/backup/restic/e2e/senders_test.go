@@ -4,7 +4,7 @@ import "testing"
 
 // This file has what happens when several senders are at work.
 
-// A sender that others overtake has the older data. They must not become the newest state, for which the rule would remove theirs.
+// A sender that others overtake has the older data. They must not become the newest backup, for which the retention policy would remove theirs.
 func TestSlowSenderDoesNotPassForNewer(t *testing.T) {
 	needLongRun(t)
 	s := newSite(t)
@@ -56,7 +56,7 @@ func TestSenderLosesItsLockToAPruning(t *testing.T) {
 		s.exits(1, "urbdadm snapshot r0 lost --to $PLACE $KEYS", "was pruned while this backup stood still")
 		s.expectStates(1 + i)
 
-		// The next state has the same data, and must not rely on the packs that are gone.
+		// The next backup has the same data, and must not rely on the packs that are gone.
 		s.sh(backUp + "; urbdadm restore $PLACE ./image $KEYS; restic check --read-data")
 		s.expectFile("image", s.content())
 	}
@@ -68,7 +68,7 @@ func TestSenderLosesItsLockToAPruning(t *testing.T) {
 	s.sh("urbdadm snapshot r0 kept --to $PLACE $KEYS; urbdadm backup r0 --check", "matches its hash")
 }
 
-// Another sender applies the rule while the rollback stores the present data.
+// Another sender applies the retention policy while the rollback stores the present data.
 func TestRollbackKeepsItsTarget(t *testing.T) {
 	needLongRun(t)
 	s := newSite(t)

@@ -19,18 +19,18 @@ import (
 	"github.com/urbd/urbd/scripts/lab"
 )
 
-// This file has the storm on a repository. Each round stores a state, makes one trouble, and stores another state. A new machine
-// then restores every state that urbd calls good.
+// This file has the storm on a repository. Each round stores a backup, makes one trouble, and stores another backup. A new machine
+// then restores every backup that urbd calls good.
 
 type storm struct {
 	*site
 	dice     *rand.Rand
-	contents map[string][sha256.Size]byte // The digest of the volume for the name of each state that was ever listed.
+	contents map[string][sha256.Size]byte // The digest of the volume for the name of each backup that was ever listed.
 	rounds   int
 	restores int
 }
 
-// A listed state is an entry of "urbdadm backup --list --json".
+// A listed backup is an entry of "urbdadm backup --list --json".
 type listed struct {
 	Name      string
 	Whole     time.Time `json:"seen-whole"`
@@ -44,9 +44,9 @@ func (l listed) isGood() bool { return !l.Whole.IsZero() && l.Damage == "" }
 type effect int
 
 const (
-	costsNothing  effect = iota // All commands succeed, and all states stay good.
-	costsARepair                // After --repair all states are good.
-	costsOneState               // All states but one can be restored, also before a repair.
+	costsNothing  effect = iota // All commands succeed, and all backups stay good.
+	costsARepair                // After --repair all backups are good.
+	costsOneState               // All backups but one can be restored, also before a repair.
 	costsAnything               // Only urbd's word has to be true.
 )
 
@@ -195,7 +195,7 @@ func (w *storm) try(command string) (said string, ok bool) {
 	return said, ok
 }
 
-// list returns nothing if the repository cannot be opened. A state that is new has to have the present content of the volume.
+// list returns nothing if the repository cannot be opened. A backup that is new has to have the present content of the volume.
 func (w *storm) list() (states []listed) {
 	if _, ok := w.try("backup r0 --list --json >states"); !ok {
 		return nil
@@ -222,8 +222,8 @@ func (w *storm) store(command string, mustSucceed bool) []listed {
 	return states
 }
 
-// restore has a machine restore a state that has no cache and no files of urbd. It gets a copy of the repository, so that its
-// findings do not reach the sender. Wrong data are fatal, whatever urbd has said of the state.
+// restore has a machine restore a backup that has no cache and no files of urbd. It gets a copy of the repository, so that its
+// findings do not reach the sender. Wrong data are fatal, whatever urbd has said of the backup.
 func (w *storm) restore(l listed) (failure string) {
 	w.restores++
 	w.put("new/keys", "RESTIC_CACHE_DIR="+w.dir+"/new/cache\nRESTIC_PASSWORD_FILE=password\n")
@@ -240,7 +240,7 @@ func (w *storm) restore(l listed) (failure string) {
 	return ""
 }
 
-// judge restores the states that are listed as good. With wantsAll no state may be listed otherwise.
+// judge restores the backups that are listed as good. With wantsAll no backup may be listed otherwise.
 func (w *storm) judge(when string, wantsAll bool) []listed {
 	w.Helper()
 	states := w.list()
@@ -257,7 +257,7 @@ func (w *storm) judge(when string, wantsAll bool) []listed {
 	return states
 }
 
-// missing returns the states of before that are gone, and that the retention rule cannot have removed.
+// missing returns the backups of before that are gone, and that the retention policy cannot have removed.
 func missing(before, after []listed, onlySnapshots bool) []listed {
 	return slices.DeleteFunc(slices.Clone(before), func(b listed) bool {
 		return onlySnapshots && len(b.Snapshots) == 0 || slices.ContainsFunc(after, func(a listed) bool { return a.Name == b.Name })
