@@ -2,19 +2,20 @@ package transport
 
 import "golang.org/x/sys/unix"
 
-// This file reads ahead in a stream of payloads that are each too small to be received beside the thread, such as the requests
-// of 128 KiB that a block device makes. While the socket has much waiting, the goroutine fills one buffer with plain bytes, and
-// the thread hands those of the other one to the parser. That costs the thread one copy, in place of the socket's and the cipher's.
+// This file reads ahead in a stream of payloads that are each too small to be offloaded, such as the requests of 128
+// KiB that a block device makes. While the socket has much waiting, the offload goroutine fills one buffer with plain
+// bytes, and the thread hands the other buffer to the parser. That costs the thread one copy, in place of the socket's
+// copy and the decryption.
 
 // aheadBytes is the size of each buffer.
 const aheadBytes = 512 << 10
 
 type ahead struct {
-	buffers [2][]byte // The goroutine fills the first.
-	filled  int       // What it has put there.
-	ready   []byte    // What the parser has yet to get of the second.
+	buffers [2][]byte // The goroutine fills the first buffer.
+	filled  int       // The number of bytes that the goroutine has put there.
+	ready   []byte    // The part of the second buffer that the parser has not got yet.
 
-	threshold uint32 // So many bytes have to wait in the socket.
+	threshold uint32 // Reading ahead begins when so many bytes wait in the socket.
 	isUsed    bool   // The buffers take memory.
 	isReading bool
 	isAwaited bool // The reader has nothing else to do.
@@ -34,7 +35,8 @@ func (l *Link) readAhead(r *reader) bool {
 	return true
 }
 
-// readAheadEnded follows the work. An error or the stream's end is left to a receive that does not read ahead.
+// readAheadEnded handles the end of the goroutine's work. An error or the stream's end is left to a receive that does
+// not read ahead.
 func (l *Link) readAheadEnded(r *reader) {
 	a := &l.ahead
 	a.filled, a.isReading = int(max(l.receiving.ended(), 0)), false

@@ -12,26 +12,28 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// This file takes the work on the bytes of large payloads off the ring's thread. A goroutine encrypts them and copies them
-// into the socket, or copies them out and decrypts them. It does so in place of one SENDMSG or RECV, and decides nothing: its
-// end is a completion in the ring, with the result that the ring's own operation would have had.
+// This file offloads the work on the bytes of large payloads from the ring's thread. A goroutine encrypts them and
+// copies them into the socket, or copies them out and decrypts them. It does so in place of one SENDMSG or RECV, and
+// decides nothing: its end is a completion in the ring, with the result that the ring's own operation would have had.
 //
-// The goroutine gives up as soon as its socket stalls, so all long waits stay in the ring. The kernel's own workers could make
-// the same calls. But they cannot encrypt for us, and each arrival of bytes would pass through the ring's thread.
+// The goroutine gives up as soon as its socket stalls, so all long waits stay in the ring. The kernel's own workers
+// could make the same calls. But they cannot encrypt for us, and each arrival of bytes would pass through the ring's
+// thread.
 
 const (
-	// besideBytes is from how much of large payloads on that pays. Handing the work over and back costs as much as some 40 KiB do.
+	// offloadBytes is the amount of large payloads from which offloading pays. Handing the work over and back costs as
+	// much as about 40 KiB do.
 	besideBytes = 192 << 10
-	// besidePatience is how long the goroutine waits for its socket.
+	// offloadTimeout is how long the goroutine waits for its socket.
 	besidePatience = 2 * time.Millisecond
 )
 
-// beside runs the work of one direction of the data stream.
+// offload runs the work of one direction of the data stream on a goroutine.
 type beside struct {
 	work func() int32
 	run  func() // It is made once, so that a start allocates nothing.
 
-	bell    int // An eventfd, from the first start on.
+	bell    int // An eventfd by which the goroutine wakes the ring. It is made at the first start.
 	hasBell bool
 	count   []byte
 
@@ -40,7 +42,7 @@ type beside struct {
 	result   int32
 	panicked any
 	stalled  bool  // The last work has given up, so the ring takes the next turn.
-	failure  int32 // A socket tells its error only once. All further turns end with it.
+	failure  int32 // A socket reports its error only once, so all further turns end with this one.
 }
 
 var ding = binary.NativeEndian.AppendUint64(nil, 1)
@@ -54,7 +56,7 @@ func (b *beside) init(mem *uring.Mem, work func() int32) {
 	}
 }
 
-// end leaves a panic to the ring's thread, so that it ends only that resource.
+// end passes a panic on to the ring's thread, so that it ends only that resource.
 func (b *beside) end(bell int) {
 	if v := recover(); v != nil {
 		b.panicked = fmt.Sprintf("%v\n%s", v, debug.Stack())
@@ -63,7 +65,7 @@ func (b *beside) end(bell int) {
 	_, _ = unix.Write(bell, ding) // Its count is 0, so this cannot fail.
 }
 
-// takes reports whether the next turn, which has so many bytes of large payloads, is taken beside the thread.
+// takes reports whether the next send or receive, which has so many bytes of large payloads, is offloaded.
 func (b *beside) takes(bulk int) bool {
 	pays := bulk >= besideBytes && !b.stalled
 	if b.stalled = false; !pays && b.failure == 0 {
@@ -76,11 +78,11 @@ func (b *beside) takes(bulk int) bool {
 	return b.hasBell
 }
 
-// startBeside begins the work, whose end completes with a token.
+// startOffload starts the goroutine. Its end is a completion with the given operation in its token.
 func (l *Link) startBeside(b *beside, op uint8) {
 	b.running.Add(1)
 	go b.run()
-	go func() {}() // Go keeps the newest goroutine for this thread, and lets another one take it only after a sleep.
+	go func() {}() // The scheduler keeps the newest goroutine for this thread, and lets another thread steal it only after a sleep. An empty goroutine takes that slot.
 	l.ring.SQE().Read(b.bell, b.count, 0, 0).SetToken(l.token(op, 0))
 	l.inflight++
 }
@@ -100,15 +102,16 @@ func (b *beside) close() error {
 	return unix.Close(b.bell)
 }
 
-// AwaitBeside returns when no goroutine of the Link looks at a payload any more. It is for the owner of a ring whose thread has
-// ended without Events.Down.
+// AwaitOffload returns when no goroutine of the Link accesses a payload any more. It is for the owner of a ring whose
+// thread has ended without Events.Down.
 func (l *Link) AwaitBeside() {
 	l.sending.running.Wait()
 	l.receiving.running.Wait()
 }
 
-// call makes a system call that does not wait, and repeats it once when its socket is ready soon. The result is as in a
-// completion. Before Linux 6.5, a socket with the kernel's TLS is called ready for half a record.
+// call makes a non-blocking system call, and repeats it once if the socket becomes ready within the timeout. The result
+// has the form of a completion's. It repeats only once because, before Linux 6.5, a socket with the kernel's TLS polls
+// as ready with half a record.
 func (b *beside) call(trap uintptr, fd int, events int16, arg unsafe.Pointer, arg3, arg4 int) int32 {
 	for waits := b.patience > 0; b.failure == 0; waits = false {
 		n, _, errno := unix.RawSyscall6(trap, uintptr(fd), uintptr(arg), uintptr(arg3), uintptr(arg4), 0, 0)
@@ -155,13 +158,13 @@ func (l *Link) sendLarge() (taken int32) {
 	return taken
 }
 
-// receiveBeside has the next plain bytes of the data stream put into some memory.
+// receiveOffloaded has the goroutine receive the next plain bytes of the data stream.
 func (l *Link) receiveBeside(into []byte, patience time.Duration, op uint8) {
 	l.receivesInto, l.receiving.patience = into, patience
 	l.startBeside(&l.receiving, op)
 }
 
-// receiveLarge does that. Errors count as in sendLarge.
+// receiveLarge is the goroutine's side of receiveOffloaded. Errors count as in sendLarge.
 func (l *Link) receiveLarge() (got int32) {
 	b, r := &l.receiving, &l.read[0]
 	for into := l.receivesInto; len(into) > 0; {

@@ -1,5 +1,5 @@
-// Package transport is one connection to a peer: its data and its control
-// stream as handlers on an engine's ring.
+// Package transport runs one connection to a peer: its data stream and its control stream, as handlers on an engine's
+// io_uring.
 //
 //	Link.Send ──► sendQueue ──one SENDMSG in flight──► socket        both streams
 //	                 └─► Events.Sent, once the socket took the bytes
@@ -7,21 +7,21 @@
 //	                 └─ bulk data: a buffer of Buffers, filled by RECV or memcpy
 //	Drop, Stop, end of file, error ──► all in flight comes back ──► Events.Down
 //
-// A Link lives on the thread of its ring. Events are only told from the ring's
-// Dispatch, never from within a method of the Link. Several Links share a ring.
-// Nothing is allocated per packet that package wire decodes without allocating,
-// and an idle connection submits nothing and wakes nobody: both receives wait.
+// A Link lives on the thread of its ring, which several Links share. It calls Events only from the ring's Dispatch,
+// never from within one of its own methods. It allocates nothing for a packet that package wire decodes without
+// allocating. An idle connection submits nothing and wakes nobody, because both receives just wait.
 //
-// Acks of large writes go out together while more of those are there: gather.go.
+//	link.go, options.go, down.go   the API
+//	streams.go                     sends and receives, and their completions
+//	sendqueue.go, parser.go        packets to bytes, and bytes to packets
+//	end.go                         the shutdown of a connection
+//	gather.go, lateack.go          fewer segments: coalesced write acks, and delayed TCP acks
+//	keepalive.go                   pings that the kernel sends while the thread sleeps
+//	offload.go, ahead.go           large payloads, which a goroutine copies and encrypts
+//	encrypt.go                     sockets that the kernel does not encrypt
+//	renewal.go                     new sockets, and so new keys, for a connection that is up
+//	spread.go, spreadsend.go,      load-balance-paths: each stream over several sockets
+//	spreadrecv.go
 //
-// With Options.Renewal the streams move to new sockets from time to time: renewal.go.
-//
-// With Options.Lanes each stream is spread over several sockets: spread.go.
-//
-// Both bring the ciphers of sockets that the Link has to encrypt itself: encrypt.go.
-//
-// The bytes of large payloads are encrypted and copied beside the thread: beside.go and ahead.go.
-//
-// Making the connection (listening, crossed connects, features, authentication)
-// is package tcp's.
+// Package tcp makes the connection: it listens, resolves crossed connects, agrees on features and authenticates.
 package transport

@@ -26,8 +26,8 @@ type encrypter struct {
 	room   []byte
 	msg    uring.Message // It has the records, and takes the place of the queue's.
 
-	parts   [][]byte // What has been put into the queue's message.
-	done    int      // So many of them are encrypted. The next one has lost what is.
+	parts   [][]byte // The buffers that have been added to the queue's message.
+	done    int      // So many parts are encrypted. What is encrypted of the next part has been cut off it.
 	records []byte   // What the socket has not taken yet.
 	plain   int      // The bytes of the queue's message that those records carry.
 }
@@ -36,13 +36,13 @@ func (s *encrypter) carve(mem *uring.Mem, stream int) {
 	s.room, s.msg = mem.Carve(recordsBytes[stream], 4096), uring.NewMessage(mem, 1)
 }
 
-// reset is told of what uring.Message.Reset is.
+// reset mirrors uring.Message.Reset.
 func (s *encrypter) reset() {
 	clear(s.parts)
 	s.parts, s.done = s.parts[:0], 0
 }
 
-// note is told of what uring.Message.Add is.
+// note mirrors uring.Message.Add.
 func (s *encrypter) note(b []byte, skip uint64) {
 	if s.cipher != nil && skip < uint64(len(b)) {
 		s.parts = append(s.parts, b[skip:])
@@ -83,7 +83,7 @@ type decrypter struct {
 	cipher  *usertls.Stream // With nil the decrypter does nothing.
 	room    []byte
 	into    [2][]byte // Where the receive is to put its bytes.
-	isNop   bool      // The cipher had them already.
+	isNop   bool      // The receive is a Nop, because the cipher has the bytes already.
 	drained bool      // The last RECV left nothing in the socket.
 }
 
@@ -96,7 +96,7 @@ func (o *decrypter) prepare(first, second []byte) []byte {
 	return o.cipher.Room(o.room)
 }
 
-// receive makes s such a receive. It takes at most so many bytes from the socket.
+// receive prepares s as a receive into first and second. It takes at most so many bytes from the socket.
 func (o *decrypter) receive(s *uring.SQE, fd int, first, second []byte, most int) {
 	room := o.prepare(first, second)
 	if room == nil {
@@ -108,7 +108,8 @@ func (o *decrypter) receive(s *uring.SQE, fd int, first, second []byte, most int
 	}
 }
 
-// received takes the completion of that, and returns the one of a RECV in clear. A stream that has failed ends.
+// received takes the completion of a receive, and returns the completion that a RECV in clear would have had. A stream
+// that has failed ends.
 func (o *decrypter) received(res int32, flags uint32) (int32, uint32) {
 	if o.cipher == nil || !o.isNop && res <= 0 {
 		return res, flags

@@ -7,9 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// flushed ends our side of both streams once Stop's queues are empty. The peer's
-// last packets are still read: unread bytes would make close(2) a reset, which
-// may overtake what we sent.
+// flushed shuts down our side of both streams once Stop has emptied the queues. The peer's last packets are still read,
+// because unread bytes would make close(2) send a reset, which may overtake what we have sent.
 func (l *Link) flushed() {
 	if l.phase != flushing || l.send[0].n > 0 || l.send[1].n > 0 {
 		return
@@ -31,8 +30,8 @@ func (l *Link) startTimer() {
 	l.inflight++
 }
 
-// fail has everything in flight come back, unless it is under way already. What
-// was the reason of an end that began stays it.
+// fail begins to cancel everything in flight, unless that has begun already. The first reason for an end is the one
+// that is reported.
 func (l *Link) fail(r Down, err error) {
 	switch {
 	case l.phase < up || l.phase > lingering:
@@ -59,7 +58,7 @@ func (l *Link) fail(r Down, err error) {
 	}
 }
 
-// finish is the end: the kernel holds nothing of this Link any more.
+// finish ends the Link, once the kernel holds none of its buffers any more.
 func (l *Link) finish() {
 	l.phase = down
 	l.ring.Detach(l.kind)

@@ -2,20 +2,20 @@ package transport
 
 import "github.com/urbd/urbd/transport/wire"
 
-// gather lets the acks of large writes go out together. Each of those is received on its own, so
-// each ack would be a TCP segment and a wake-up of the peer. They wait while the data socket has
-// more at once or a write is about to be handed to the disk, and never while the thread sleeps: a
-// Nop follows the RECV, and where no write has come before it they are sent.
+// gather coalesces the acks of large writes. Each large write is received on its own, so each ack would be a TCP
+// segment and a wake-up of the peer. Acks wait while the data socket has more bytes ready, or while a write is about to
+// be handed to the disk. They never wait while the thread sleeps: a Nop follows the RECV, and the acks are sent unless
+// another write has arrived before that Nop completes.
 type gather struct {
-	nop   bool   // is in the ring
-	since uint64 // bytes that the data stream had brought when the oldest ack came
-	came  uint64 // entries into the kernel before the last large write
+	nop   bool   // The Nop is in the ring.
+	since uint64 // How many bytes the data stream had brought when the oldest ack was queued.
+	came  uint64 // How often the ring had entered the kernel when the last large write arrived.
 }
 
 // gatherBytes is how much is received at most while an ack waits.
 const gatherBytes = 256 << 10
 
-// gathers tells whether the packet that was just queued, when nothing was being sent, waits.
+// gathers reports whether the packet that was just added to an idle queue is to wait for further acks.
 func (l *Link) gathers(q *sendQueue, code wire.Code) bool {
 	if code != wire.PWriteAck || !l.backlog() {
 		return false
@@ -27,7 +27,8 @@ func (l *Link) gathers(q *sendQueue, code wire.Code) bool {
 	return true
 }
 
-// backlog tells that a large write has only just come, or its RECV is expected to complete as it is submitted.
+// backlog reports whether a large write has only just arrived, or its RECV is expected to complete as soon as it is
+// submitted.
 func (l *Link) backlog() bool {
 	r := &l.read[0]
 	st := l.ring.Stats()

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Events is what a Link tells its owner, on the ring's thread, from the ring's
-// Dispatch. All methods of the Link may be called from them.
+// Events are the callbacks of a Link's owner. They run on the ring's thread, from the ring's Dispatch, and may call all
+// methods of the Link.
 type Events interface {
 	// Packet came on stream s. p and all it points to are good until the
 	// return. Bulk data, p.DataLen bytes of it, are in the buffer buf, which
@@ -21,8 +21,8 @@ type Events interface {
 	// Sent says that the socket took the packet with that cookie: its payload is
 	// free. It says nothing about the peer.
 	Sent(l *Link, cookie uint64)
-	// Down is the last event. Nothing is in flight, the descriptors are closed,
-	// payloads are no longer looked at, the Link is dead.
+	// Down is the last event. Nothing is in flight, the descriptors are closed, and the Link accesses no payload any
+	// more.
 	Down(l *Link, r Down, err error)
 }
 
@@ -43,7 +43,7 @@ const (
 	idle      phase = iota // not started
 	up                     // both streams run
 	flushing               // Stop: what is queued goes out, what comes is dropped
-	lingering              // all went out and the ends of our streams too, awaiting those of the peer
+	lingering              // everything was sent and our side is shut down; waiting for the peer's end of file
 	closing                // waiting for the kernel to give everything back
 	down
 )
@@ -52,20 +52,20 @@ const (
 const (
 	opRecv uint8 = iota
 	opSend
-	opKick   // a Nop: look at received bytes again
+	opKick   // a Nop: parse the received bytes again
 	opTimer  // of Stop
 	opAbort  // cancels something
 	opQuiet  // a chain that sends, and completes only when it broke
 	opHasten // cancels it
 	opHeader // of a chunk; the index is that of headerToken
 	opBell   // of the lanes
-	opGather // a Nop: look whether acks go on waiting
+	opGather // a Nop: check whether acks go on waiting
 	opSentBeside
 	opReceivedBeside
 	opAhead
 )
 
-// lives numbers all Links of the process, for their tokens.
+// linkCounter numbers all Links of the process, for their tokens.
 var lives atomic.Uint32
 
 // reader receives one stream.
@@ -82,10 +82,10 @@ type reader struct {
 
 	received uint32 // RECVs, see lateAcks
 	bytes    uint64 // that they brought
-	ticket   uint64 // count of SQEs that the kernel took once it took the last RECV
+	ticket   uint64 // how many SQEs the kernel has taken once it has taken the last RECV
 	order    *order // nil without lanes
 
-	before       uint64 // of bytes, those that earlier sockets brought: see Renewal
+	before       uint64 // the part of bytes that earlier sockets have brought: see Renewal
 	awaitsSocket bool   // the peer has moved to a socket that we were not offered yet
 
 	both uring.Message // a payload, and the header after it
@@ -139,7 +139,7 @@ func (l *Link) Sockets() (data, control int, ok bool) {
 	return l.send[0].fd, l.send[1].fd, l.phase == up
 }
 
-// index returns where a stream has its place in the arrays.
+// index returns the index of a stream in the Link's arrays.
 func index(s wire.Stream) int {
 	if s != wire.Data && s != wire.Control {
 		panic(fmt.Sprintf("transport: no stream %v", s))
@@ -213,7 +213,7 @@ func (l *Link) Send(s wire.Stream, p *wire.Packet, payload []byte, cookie uint64
 	l.put(s, p, payload, cookie, cookie != 0)
 }
 
-// SendIdle is Send where nothing follows from Sent: it may be told later.
+// SendIdle is Send for a packet whose Events.Sent nobody waits for, so that event may come later.
 func (l *Link) SendIdle(s wire.Stream, p *wire.Packet, payload []byte, cookie uint64) {
 	l.put(s, p, payload, cookie, false)
 }
@@ -222,8 +222,8 @@ func (l *Link) SendIdle(s wire.Stream, p *wire.Packet, payload []byte, cookie ui
 // at once.
 const idleBytes = 128 << 10
 
-// Idle returns how many SENDMSGs that the kernel has not seen yet are expected to
-// complete while they are submitted, with nothing that waits for it.
+// Idle returns the number of unsubmitted SENDMSGs that are expected to complete during their submission, and whose
+// completions nobody waits for.
 func (l *Link) Idle() (n uint32) {
 	if l.phase != up || l.ending {
 		return 0
@@ -238,7 +238,7 @@ func (l *Link) Idle() (n uint32) {
 	return n
 }
 
-// put queues a packet. eager: somebody waits until the socket has it.
+// put queues a packet. eager says that somebody waits until the socket has taken it.
 func (l *Link) put(s wire.Stream, p *wire.Packet, payload []byte, cookie uint64, eager bool) {
 	switch l.phase {
 	case idle:

@@ -25,8 +25,7 @@ type Options struct {
 	BatchBytes int
 	// RecvBytes is the receive buffer of the data stream. Default 128 KiB.
 	RecvBytes int
-	// RecvBatch is how many packets are told before other handlers of the ring
-	// get their turn. Default 256.
+	// RecvBatch is how many packets are delivered before other handlers of the ring get their turn. Default 256.
 	RecvBatch int
 	// StopTimeout bounds what Stop waits for, and how long one stream goes on
 	// after the peer ended the other: ping_timeo. Default 500 ms.

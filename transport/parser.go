@@ -8,12 +8,12 @@ import (
 )
 
 const (
-	// direct is the rest of a payload, in bytes, from which on it is received
-	// into its buffer; what is smaller comes through the receive buffer.
+	// direct is the size from which the rest of a payload is received straight into its buffer, in bytes. A smaller
+	// rest comes through the receive buffer.
 	direct = 16 << 10
-	// large is a payload after which the next one is expected to be large too:
-	// only its header is fetched then, and nothing of it copied. The tail of a
-	// request that was split does not end that, unless it is no more than direct.
+	// large is the size of a payload after which the next one is expected to be large too. Only the next header is
+	// received then, so that none of its payload has to be copied. The tail of a split request does not end that
+	// expectation, unless it is at most direct.
 	large = 64 << 10
 	// peekBytes hold such a header, with a digest, behind a barrier and a dagtag.
 	peekBytes = 192
@@ -21,7 +21,7 @@ const (
 	bareBetween = 4
 )
 
-// verdict is what came of a look at the received bytes.
+// verdict is the result of parsing the received bytes.
 type verdict uint8
 
 const (
@@ -41,7 +41,7 @@ type parser struct {
 	buffers Buffers
 	digest  *digest.Digest // of bulk data, nil: none
 
-	buf  []byte // received: [r, w) is not looked at yet
+	buf  []byte // the receive buffer; [r, w) is not parsed yet
 	r, w int
 	into bool // room was in payload
 	peek bool // the last payload was large
@@ -55,7 +55,8 @@ type parser struct {
 	got     int    // bytes of payload that are there
 }
 
-// room returns where to receive next, never empty. all: fill it completely.
+// room returns the memory for the next receive, which is never empty. all says that the receive should fill it
+// completely.
 func (q *parser) room() (b []byte, all bool) {
 	if rest := q.payload[q.got:]; q.bulk && q.r == q.w && (len(rest) > direct || q.peek) {
 		q.into, q.r, q.w = true, 0, 0

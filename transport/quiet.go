@@ -10,15 +10,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// quiet is how the control stream stays alive without waking the thread: the
-// kernel sends pings and their answers, a ping even at its time, while the
-// thread sleeps. Only what comes wakes it.
+// keepalive keeps the control stream alive without waking the thread. The kernel sends pings and their answers while
+// the thread sleeps, and even waits for the time of a ping. Only arriving packets wake the thread. Each send is a chain
+// of linked operations, none of which posts a completion if it succeeds:
 //
-//	[Await - ] SENDMSG [ - Tick] - Mark: one chain, none of which completes
+//	[Await - ] SENDMSG [ - Tick] - Mark
 //
-// A chain that broke completes once. To learn whether one is through we look at
-// the mark; a chain that waits for its time is cancelled when there is something
-// else to send, which then goes out behind the ping.
+// A chain that fails posts one completion. The mark, which the last operation writes, shows whether a chain has
+// finished. A chain that waits for its time is cancelled when there is something else to send, which then goes out
+// behind the ping.
 type quiet struct {
 	mark  *uring.Marker
 	timer *uring.Timer
@@ -41,8 +41,8 @@ func (k *quiet) open(mem *uring.Mem) (err error) {
 
 func (k *quiet) close() error { return errors.Join(k.mark.Close(), k.timer.Close()) }
 
-// set has the timer tick after wait. One that ticks at that interval already
-// goes on: a ping that is sent again and again needs no system call.
+// set has the timer tick after wait. A timer that has that interval already is left alone, so a periodic ping needs no
+// system call.
 func (k *quiet) set(wait time.Duration) error {
 	now := time.Now()
 	early := now.Add(wait).Sub(k.next)
@@ -58,17 +58,17 @@ func (k *quiet) set(wait time.Duration) error {
 	return nil
 }
 
-// began is what the times of all connections of the process are counted from.
+// began is the time from which all connections of the process align their wake-ups.
 var began = time.Now()
 
-// together returns a little less than wait, so that what many idle connections do at their
-// times is done for some of them at once: they wake the machine more seldom.
+// alignWakeup returns a little less than wait, so that the timers of many idle connections expire in groups, and wake
+// the machine less often.
 func together(now time.Time, wait time.Duration) time.Duration {
-	const parts = 32 // of wait: a processor is busy with those of one for a moment only
+	const parts = 32 // So many groups share one wait, so that each keeps a processor busy only for a moment.
 	return wait - now.Add(wait).Sub(began)%max(wait/parts, 1)
 }
 
-// keepsAlive are the packets that nobody waits to see sent.
+// keepsAlive reports whether a packet is a ping or its answer. Nobody waits to see those sent.
 func keepsAlive(c wire.Code) bool { return c == wire.PPing || c == wire.PPingAck }
 
 // SendAfter queues a packet without payload on the control stream. It goes out
@@ -90,7 +90,7 @@ func (l *Link) SendAfter(wait time.Duration, p *wire.Packet) {
 	l.whisper(q, true)
 }
 
-// whisper submits the chain that sends what is queued.
+// submitChain submits the chain that sends what is queued.
 func (l *Link) whisper(q *sendQueue, timed bool) {
 	k := &l.quiet
 	q.prepare()
@@ -118,7 +118,7 @@ func (l *Link) whisper(q *sendQueue, timed bool) {
 	step(l.ring.SQE().Mark(k.mark))
 }
 
-// notice looks whether the chain is through.
+// checkChain checks whether the chain has finished.
 func (l *Link) notice() {
 	k, q := &l.quiet, &l.send[index(wire.Control)]
 	if !k.busy || !k.mark.Set() {
@@ -128,7 +128,7 @@ func (l *Link) notice() {
 	l.taken(q, q.bytes)
 }
 
-// hasten has the chain send at once, or not at all: it comes back.
+// expedite cancels a chain that waits for its time. Its completion then has the packets sent at once.
 func (l *Link) hasten() {
 	k := &l.quiet
 	if k.asked {
@@ -139,8 +139,7 @@ func (l *Link) hasten() {
 	l.inflight++
 }
 
-// hastened takes the completion of a cancellation. A chain that is neither
-// through nor cancelled is just at work.
+// expedited takes the completion of that cancellation. A chain that is neither finished nor cancelled is just running.
 func (l *Link) hastened() {
 	k, q := &l.quiet, &l.send[index(wire.Control)]
 	k.asked = false
@@ -152,7 +151,7 @@ func (l *Link) hastened() {
 	}
 }
 
-// unquiet takes the completion of a chain that broke.
+// chainFailed takes the completion of a chain that has failed or was cancelled.
 func (l *Link) unquiet(q *sendQueue, res int32) {
 	k := &l.quiet
 	if !k.busy {

@@ -104,7 +104,7 @@ func closeAll(fds []int) (err error) {
 	return err
 }
 
-// carried is told how many bytes one direction of a socket has carried by now.
+// carried notes how many bytes one direction of a socket has carried by now, and makes the renewal due at the limit.
 func (l *Link) carried(bytes uint64) {
 	n := l.o.Renewal
 	if n == nil || n.asked || bytes < n.limit {

@@ -51,7 +51,7 @@ type sendQueue struct {
 	skip       uint64 // bytes of the first packet that an earlier SENDMSG took
 	flying     bool   // the SENDMSG was handed to the ring
 	broken     bool   // the socket takes nothing more
-	ticket     uint64 // count of SQEs that the kernel took once it took this one
+	ticket     uint64 // how many SQEs the kernel has taken once it has taken this SENDMSG
 	carried    uint64 // bytes of the packets that fd has taken
 
 	cut       *cutter // nil without lanes
@@ -178,7 +178,7 @@ func (s *sendQueue) prepare() {
 	}
 }
 
-// wire returns that message as the socket has to get it.
+// wire returns the message as the socket has to get it: in clear, or as TLS records.
 func (s *sendQueue) wire() *unix.Msghdr {
 	if s.encrypter.cipher == nil {
 		return s.msg.Hdr

@@ -8,18 +8,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// This file has lanes come and go while a Link spreads its streams over them. spreadsend.go
-// cuts the streams into chunks, spreadrecv.go puts them together.
+// This file adds and removes lanes while a Link spreads its streams over them (load-balance-paths). spreadsend.go cuts
+// the streams into chunks, and spreadrecv.go puts them together.
 
-// spread is what a Link with Options.Lanes has more.
+// spread is the additional state of a Link with Options.Lanes.
 type spread struct {
 	bundle *lanes.Bundle
 	places [lanes.Most]lane
-	lanes  []*lane // the places in use, oldest first
+	lanes  []*lane // the lanes in use, oldest first
 	bell   []byte
 }
 
-// spreadBytes is the memory that it needs: headers that come and that go, and the bell's count.
+// spreadBytes is the memory that a spread needs: incoming and outgoing chunk headers, and the count of the bundle's
+// eventfd.
 const spreadBytes = (2*lanes.Most + 2 + 1) * lanes.HeaderLen
 
 type lane struct {
@@ -51,7 +52,7 @@ func (l *Link) startSpread() {
 	l.rung()
 }
 
-// rung takes up new lanes, and listens for the bell.
+// bellRang takes up new lanes, and waits for the bundle's eventfd again.
 func (l *Link) rung() {
 	s := l.spread
 	if l.phase != up {
@@ -73,7 +74,7 @@ func (l *Link) rung() {
 	l.inflight++
 }
 
-// retire goes on with the lanes that either end wants no more. The last one stays: its end is
+// retire continues the removal of the lanes that either end no longer wants. The last lane stays, because its end is
 // that of the connection.
 func (l *Link) retire() {
 	s := l.spread

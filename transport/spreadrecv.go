@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// flow is what comes of one stream on one lane. A header is received as soon as it comes; its
-// chunk stays in the socket until its turn, and is then read like a stream of one socket.
+// flow is the incoming side of one stream on one lane. A chunk's header is received as soon as it arrives. The chunk
+// stays in the socket until its turn, and is then read like a stream of one socket.
 type flow struct {
 	header    []byte
 	got       int         // bytes of it
@@ -18,7 +18,7 @@ type flow struct {
 	decrypter decrypter
 }
 
-// order is where a reader is among the chunks.
+// order is a reader's position in the sequence of chunks.
 type order struct {
 	number uint32 // of the last one that is through
 	lane   *lane  // of the one that is read
@@ -37,7 +37,7 @@ func (l *Link) receiveHeader(n *lane, stream int) {
 	l.inflight++
 }
 
-// headerReceived takes the completion of that.
+// headerReceived takes the completion of the receive of a chunk's header.
 func (l *Link) headerReceived(n *lane, stream int, res int32, flags uint32) {
 	f, r := &n.flows[stream], &l.read[stream]
 	res, _ = f.decrypter.received(res, flags)

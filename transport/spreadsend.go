@@ -12,7 +12,7 @@ import (
 // reads most parts of a packet from one socket.
 const chunkBytes = 128 << 10
 
-// cutter makes chunks of a sendQueue, one at a time.
+// cutter cuts a sendQueue into chunks, one at a time.
 type cutter struct {
 	spread *spread
 	number uint32 // of the latest
@@ -39,7 +39,8 @@ func (s *sendQueue) fillChunk() {
 	s.fd, s.encrypter.cipher = c.lane.Sockets[index(s.stream)], c.lane.Ciphers[index(s.stream)]
 }
 
-// choose returns the lane with the fewest bytes on their way; for control, as DRBD, the first.
+// choose returns the lane with the fewest bytes in flight. For the control stream it returns the first lane, as DRBD
+// does.
 func (c *cutter) choose(stream wire.Stream) (best *lane) {
 	least := math.MaxInt
 	for _, n := range c.spread.lanes {

@@ -19,7 +19,7 @@ func (l *Link) receive(r *reader) {
 			flags |= unix.MSG_WAITALL
 		}
 	} else {
-		b = r.buf // nobody looks at it
+		b = r.buf // The bytes are discarded.
 	}
 	if r.order != nil {
 		if b = b[:min(len(b), l.nextChunk(r))]; len(b) == 0 {
@@ -100,14 +100,13 @@ func (l *Link) got(r *reader, n int) {
 	r.filled(n)
 }
 
-// again tells which results mean nothing.
+// again reports whether a result only means that the operation has to be repeated.
 func again(res int32) bool {
 	return res == -int32(unix.EINTR) || res == -int32(unix.EAGAIN)
 }
 
-// endOf is the end of what comes on a stream. The other one goes on to its own
-// end, for at most StopTimeout: a peer that closes both sent something on each
-// before. The first reason counts.
+// endOf handles the end of one incoming stream. The other stream goes on to its own end, for at most StopTimeout,
+// because a peer that closes both may have sent something on each before. The first reason counts.
 func (l *Link) endOf(r *reader, why Down, err error) {
 	r.ended = true
 	if l.phase == flushing || l.read[1-r.index].ended {
@@ -124,7 +123,7 @@ func (l *Link) endSoon(why Down, err error) {
 	}
 }
 
-// parse tells the packets that are there, and receives when there are no more.
+// parse delivers the complete packets, and submits a receive when there are no more.
 func (l *Link) parse(r *reader) {
 	for n := 0; l.phase == up && !l.held(r); n++ {
 		if n == l.o.RecvBatch {
@@ -159,7 +158,7 @@ func (l *Link) kick(r *reader) {
 	l.inflight++
 }
 
-// deliver tells the packet that is ready.
+// deliver passes the packet that is ready to Events.Packet.
 func (l *Link) deliver(r *reader) {
 	if r.pkt.Code == wire.PNewSocket {
 		l.peerMoved(r)
@@ -209,7 +208,7 @@ func (l *Link) sent(q *sendQueue, res int32) {
 	}
 }
 
-// resume sends what came meanwhile.
+// resume sends what was queued meanwhile.
 func (l *Link) resume(q *sendQueue) {
 	switch {
 	case l.phase > flushing:
@@ -220,7 +219,7 @@ func (l *Link) resume(q *sendQueue) {
 	}
 }
 
-// taken tells which packets the socket took with n bytes more.
+// taken notes that the socket has taken n more bytes, and calls Events.Sent for the packets that are complete.
 func (l *Link) taken(q *sendQueue, n uint64) {
 	if q.cut != nil {
 		n = l.chunkTaken(q.cut, n)

@@ -16,10 +16,10 @@ import (
 	"github.com/urbd/urbd/internal/jsonform"
 )
 
-// The server of a disk must not open it, and looking at all processes may hang:
-// so a helper process does both. It keeps the disk open exclusively until
-// STOP_DEV has returned, so that nobody mounts it in between, and read-only, so
-// that nothing is written that STOP_DEV would throw away.
+// Before a disk is stopped, a helper process claims it. The daemon cannot do that itself: the server of a disk must not
+// open that disk, and a search of all processes may hang. The helper keeps the disk open exclusively until STOP_DEV has
+// returned, so that nobody mounts it in between. It also makes the disk read-only, so that nothing is written that
+// STOP_DEV would throw away.
 //
 //	daemon                        helper (ServeClaim)
 //	ClaimDisk     --starts-->     open O_EXCL, Holders, write the page cache out
@@ -32,7 +32,7 @@ import (
 type report struct {
 	Err     string   `json:",omitempty"`
 	Holders []Holder `json:",omitempty"`
-	Lost    bool     `json:",omitempty"` // Err is why the page cache can't be written
+	Lost    bool     `json:",omitempty"` // Err says why the page cache cannot be written.
 }
 
 // BusyError says who uses a disk.
@@ -52,21 +52,19 @@ func (e *BusyError) Error() string {
 // Unwrap is EBUSY.
 func (e *BusyError) Unwrap() error { return unix.EBUSY }
 
-// claimPatience is how long the helper waits for a short user to go, such as
-// the probe that udev runs after each close.
+// claimTimeout is how long the helper waits for a brief user to go, such as the probe that udev runs after each close.
 const claimPatience = 500 * time.Millisecond
 
-// ServeClaim is the helper process's main: it claims the disk at path, reports
-// on out, and keeps the claim until in ends. If that comes before the report,
-// nobody waits for it: the disk is let go at once, though a thread may hang in
-// the kernel until the disk's I/O goes on.
+// ServeClaim is the main function of the helper process. It claims the disk at path, reports on out, and keeps the
+// claim until in ends. If in ends before the report, the helper releases the disk at once, although one of its threads
+// may hang in the kernel until the disk's I/O goes on.
 func ServeClaim(path string, in io.Reader, out io.Writer) error {
 	h := &hold{path: path, fd: -1}
 	return h.serve(h.take, in, out)
 }
 
-// ServeWriteOut is the main of a helper that claims nothing: it has what was written to
-// the disk at path written out, whoever uses it, and is called by ClaimDisk too.
+// ServeWriteOut is the main function of a helper that claims nothing. It writes back the page cache of the disk at
+// path, whoever uses the disk, and reports to ClaimDisk.
 func ServeWriteOut(path string, in io.Reader, out io.Writer) error {
 	h := &hold{path: path, fd: -1}
 	return h.serve(h.writeOut, in, out)
@@ -103,15 +101,15 @@ func claim(path string) (fd int, holders []Holder, err error) {
 		return len(holders) == 0, err
 	})
 	if len(holders) > 0 {
-		err = nil // they are the answer
+		err = nil // The holders are the result, and no error.
 	}
 	return fd, holders, err
 }
 
-// unknownHolder has the disk exclusively, and is in no list.
+// unknownHolder stands for a user that has the disk open exclusively, and cannot be found.
 var unknownHolder = Holder{Comm: "?", How: "claimed by an unknown user"}
 
-// tryClaim is one try. O_RDONLY, so that closing is no event for udev.
+// tryClaim makes one attempt. It opens with O_RDONLY, so that the close is no event for udev.
 func tryClaim(path string) (int, []Holder, error) {
 	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_EXCL|unix.O_CLOEXEC, 0)
 	if err != nil && err != unix.EBUSY {
@@ -139,13 +137,12 @@ type Claim struct {
 	in  io.WriteCloser
 }
 
-// letGoPatience is how long a helper may need to let go of the disk when it is told to.
+// releaseTimeout is how long a helper may take to release the disk when it is told to.
 const letGoPatience = 2 * time.Second
 
-// ClaimDisk starts helper, a command that ends up in ServeClaim(path, stdin,
-// stdout), and reads its report: a *BusyError if the disk is in use, an
-// *UnwrittenError if what applications wrote can't be written. When ctx ends
-// before that, the disk is as it was, and the error is ctx's cause.
+// ClaimDisk starts helper, a command that calls ServeClaim or one of its variants, and reads its report. The error is a
+// *BusyError if the disk is in use, and an *UnwrittenError if the page cache cannot be written back. If ctx ends before
+// the report, the disk is as it was, and the error is the cause of ctx.
 func ClaimDisk(ctx context.Context, path string, helper *exec.Cmd) (*Claim, error) {
 	in, err := helper.StdinPipe()
 	if err != nil {
@@ -208,7 +205,7 @@ func (c *Claim) abandon() {
 	_ = c.in.Close()
 	kill := time.AfterFunc(letGoPatience, func() { _ = c.cmd.Process.Signal(os.Kill) })
 	go func() {
-		_ = c.cmd.Wait() // nobody wants to know
+		_ = c.cmd.Wait() // The result does not matter.
 		kill.Stop()
 	}()
 }

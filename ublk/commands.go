@@ -16,7 +16,7 @@ import (
 // AnyID lets ADD_DEV choose the lowest free id.
 const AnyID = -1
 
-// AddOptions is what a new device should be.
+// AddOptions describe a new device.
 type AddOptions struct {
 	ID         int    // AnyID, or the N of /dev/ublkbN
 	Queues     uint16 // hardware queues; the kernel caps them at the number of CPUs
@@ -27,8 +27,8 @@ type AddOptions struct {
 	Tag        uint64 // ublksrv_flags: ours, by which a later server knows the device
 }
 
-// Add makes a device, without a disk yet. What counts is the answer: queues,
-// depth, buffer size and flags may be less than asked for, the id is new.
+// Add creates a device, which has no disk yet. The caller has to go by the result, which has the id, and may have fewer
+// queues, less depth, smaller buffers and fewer flags than were asked for.
 func (c *Controller) Add(ctx context.Context, o AddOptions) (uapi.DevInfo, error) {
 	f, err := c.Features(ctx)
 	if err != nil {
@@ -56,8 +56,8 @@ func (c *Controller) Add(ctx context.Context, o AddOptions) (uapi.DevInfo, error
 	return info, nil
 }
 
-// checkRecoveryFlags refuses what kernels from 6.13 refuse and older ones let
-// pass and misunderstand.
+// checkRecoveryFlags refuses the combinations of flags that Linux refuses from 6.13 on. Older kernels accept and
+// misinterpret them.
 func checkRecoveryFlags(flags uint64) error {
 	const r, reissue, failIO = uapi.FUserRecovery, uapi.FUserRecoveryReissue, uapi.FUserRecoveryFailIO
 	switch flags & (r | reissue | failIO) {
@@ -99,16 +99,15 @@ func (c *Controller) SetParams(ctx context.Context, id int, p uapi.Params) error
 	return c.do(ctx, uapi.CmdSetParams, forDev(id, 0), bytesOf(&p))
 }
 
-// Start makes the disk. It waits until every tag is fetched, and kernels before
-// 6.19 read the partition table inside it: the queues must be served meanwhile.
-// pid is the process that opened /dev/ublkcN.
+// Start creates the disk. The queues must be served meanwhile, because the command waits until every tag is fetched,
+// and kernels before 6.19 read the partition table during it. pid is the process that has opened /dev/ublkcN.
 func (c *Controller) Start(ctx context.Context, id, pid int) error {
 	return c.do(ctx, uapi.CmdStartDev, forDev(id, uint64(pid)), nil)
 }
 
-// Stop removes the disk, whoever has it open. The queues must be served until they are
-// drained. Dirty pages are written first, but for a device that can be recovered: there
-// they are lost, unless ClaimDisk had them written.
+// Stop removes the disk, whoever has it open. The queues must be served until they are drained. The kernel writes dirty
+// pages back first, except for a recoverable device. Those of a recoverable device are lost, unless ClaimDisk has
+// written them back.
 func (c *Controller) Stop(ctx context.Context, id int) error {
 	return c.do(ctx, uapi.CmdStopDev, forDev(id, 0), nil)
 }
@@ -126,7 +125,7 @@ func (c *Controller) DeleteAsync(ctx context.Context, id int) error {
 	return c.do(ctx, uapi.CmdDelDevAsync, forDev(id, 0), nil)
 }
 
-// recoveryRetry is how often StartRecovery looks whether the old server is gone.
+// recoveryRetry is how often StartRecovery checks whether the old server is gone.
 const recoveryRetry = 5 * time.Millisecond
 
 // StartRecovery begins to take over a device whose server is gone, waiting for
@@ -153,14 +152,13 @@ func (c *Controller) StartRecovery(ctx context.Context, id int) error {
 	}
 }
 
-// startRecovery is one try.
+// startRecovery makes one attempt.
 //
-// The worker of 6.12's driver that quiesces the device (ublk_quiesce_work_fn) lets go of
-// the device's mutex and then cancels all commands of the device that it finds. If
-// START_USER_RECOVERY makes a fresh start meanwhile, it finds none where there was one; if
-// the next server is quicker, it finds those of that one: the kernel panics, or goes on
-// with freed memory. So the worker has to be done before, and one that was called twice
-// after.
+// In Linux 6.12, the worker that quiesces the device (ublk_quiesce_work_fn) releases the device's mutex and then
+// cancels all commands of the device that it finds. If START_USER_RECOVERY resets the device meanwhile, the worker
+// finds no command where it expects one, or finds those of the next server. The kernel then panics, or uses freed
+// memory. So startRecovery waits for the kernel's workers before the command, and again after it, because the work may
+// have been queued twice.
 func (c *Controller) startRecovery(ctx context.Context, id int) error {
 	info, err := c.Info(ctx, id)
 	if err == nil && info.State == uapi.DevLive && info.Flags&uapi.FUserRecovery != 0 {
@@ -171,16 +169,16 @@ func (c *Controller) startRecovery(ctx context.Context, id int) error {
 	return c.do(ctx, uapi.CmdStartUserRecovery, forDev(id, 0), nil)
 }
 
-// awaitWorkers waits until the kernel's shared workers are done with what they do now. A
-// CPU's workers take up nothing new before the one that runs is done, and reading this
-// file (vmstat_refresh) gives each CPU something to do and waits for it.
+// awaitWorkers waits until the kernel's shared workers have finished their current work. Reading this file
+// (vmstat_refresh) queues work on each CPU and waits for it, and a CPU's workers take up nothing new before the running
+// work is done.
 func awaitWorkers() {
-	_, _ = os.ReadFile("/proc/sys/vm/stat_refresh") // without it we are rarely too quick
+	_, _ = os.ReadFile("/proc/sys/vm/stat_refresh") // Without the file the race remains, but it is rare.
 }
 
-// EndRecovery makes the device live again. It waits until every tag is fetched;
-// requests that waited, and those that the dead server had, come at once. Kernels after
-// 6.12 deliver what is new even before, as soon as every tag is fetched.
+// EndRecovery makes the device live again. It waits until every tag is fetched. The requests that have waited, and
+// those that the dead server had, are then delivered at once. Kernels after 6.12 deliver new requests even earlier, as
+// soon as every tag is fetched.
 func (c *Controller) EndRecovery(ctx context.Context, id, pid int) error {
 	return c.do(ctx, uapi.CmdEndUserRecovery, forDev(id, uint64(pid)), nil)
 }

@@ -25,7 +25,7 @@ const (
 	slotSize = 256
 )
 
-// cancelGrace is how long a command whose context ended may take to end too.
+// cancelGrace is how long a cancelled command may take to end.
 const cancelGrace = 500 * time.Millisecond
 
 // Controller sends control commands to the driver, from a goroutine and a ring
@@ -139,8 +139,8 @@ func (c *Controller) once(ctx context.Context, op uapi.CmdOp, cmd uapi.CtrlCmd, 
 	return nil
 }
 
-// giveUp cancels a call and waits a little for it to end. What the kernel does
-// not let go of goes on without us.
+// giveUp cancels a call and waits a little for it to end. A command that the kernel does not cancel goes on, and nobody
+// waits for it.
 func (c *Controller) giveUp(ctx context.Context, call *call) error {
 	c.post(&c.cancels, call)
 	grace := time.NewTimer(cancelGrace)

@@ -57,8 +57,7 @@ func retry(ctx context.Context, try func() (done bool, err error)) error {
 	}
 }
 
-// openPatience is how long udev may take to make the node, or a scanner to let
-// go of it.
+// openTimeout is how long udev may take to create the node, or a scanner to close it.
 const openPatience = 2 * time.Second
 
 // OpenChar opens /dev/ublkcN, which has one opener at a time. A node that is
@@ -80,12 +79,14 @@ func OpenChar(ctx context.Context, id int) (fd int, err error) {
 	return fd, nil
 }
 
-// ThreadGone waits until a thread of this process has ended, as one that served a
-// queue must before its ring is closed while the device is live. The driver of 6.12
-// looks once which requests are in a dying server's hands. One that was under way to the
-// thread then is delivered to it, if it lives, and lost: the driver waits for it for
-// ever, and START_USER_RECOVERY and STOP_DEV for the driver. The thread ends with its
-// goroutine, if that was locked and is not on the main thread.
+// ThreadGone waits until a thread of this process has ended. A thread that has served a queue must end before its ring
+// is closed while the device is live.
+//
+// The driver of Linux 6.12 checks only once which requests a dying server holds. A request that is on its way to the
+// thread at that moment is still delivered if the thread lives, and is then lost. The driver waits for it for ever, and
+// so do START_USER_RECOVERY and STOP_DEV.
+//
+// A thread ends with its goroutine, if that was locked to it and it is not the main thread.
 func ThreadGone(ctx context.Context, tid int) error {
 	err := retry(ctx, func() (bool, error) {
 		if _, err := os.Stat(fmt.Sprintf("/proc/self/task/%d", tid)); errors.Is(err, os.ErrNotExist) {
@@ -99,15 +100,13 @@ func ThreadGone(ctx context.Context, tid int) error {
 	return nil
 }
 
-// SetIOTimeout sets the disk's request timer. It fails no request while the
-// server's thread lives; kernels before 6.16 need it short (200 to 500 ms) to
-// find out that a server died with all tags in its hands. It lasts as long as the
-// disk, across recoveries.
+// SetIOTimeout sets the disk's request timeout. That timeout fails no request while the server's thread lives. Kernels
+// before 6.16 need a short one (200 to 500 ms) to notice that a server has died while it held all tags. The setting
+// lasts as long as the disk, also across recoveries.
 //
-// The kernel lets requests in flight end first (queue_attr_store, which freezes the
-// queue), and cannot be interrupted in that. A server must have another process do
-// it: if it died meanwhile, a thread of its own that waits for the next server would
-// keep that from taking over.
+// The kernel first waits for the requests in flight (queue_attr_store freezes the queue), and cannot be interrupted in
+// that. So a server must call this from another process. If the server died meanwhile, its own waiting thread would
+// keep the next server from taking over.
 func SetIOTimeout(id int, d time.Duration) error {
 	if err := os.WriteFile(ioTimeoutPath(id), strconv.AppendInt(nil, d.Milliseconds(), 10), 0); err != nil {
 		return fmt.Errorf("ublk: request timer of device %d: %w", id, err)
@@ -130,9 +129,9 @@ func IOTimeout(id int) (time.Duration, error) {
 
 func ioTimeoutPath(id int) string { return fmt.Sprintf("/sys/block/ublkb%d/queue/io_timeout", id) }
 
-// SetScheduler sets the disk's I/O scheduler. The kernel gives a disk with one queue
-// mq-deadline; below ours are real disks with schedulers of their own. It lasts as
-// long as the disk, and waits for requests as SetIOTimeout does.
+// SetScheduler sets the disk's I/O scheduler. The kernel gives mq-deadline to a disk with one queue, but the disks
+// below ours have schedulers of their own. The setting lasts as long as the disk, and waits for requests as
+// SetIOTimeout does.
 func SetScheduler(id int, name string) error {
 	path := fmt.Sprintf("/sys/block/ublkb%d/queue/scheduler", id)
 	if err := os.WriteFile(path, []byte(name), 0); err != nil {

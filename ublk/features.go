@@ -17,8 +17,8 @@ type Features struct {
 	Mask uint64 // uapi.F*
 }
 
-// Features asks the driver once (GET_FEATURES) and keeps the answer. Features
-// count, not versions: vendors port them back.
+// Features asks the driver once (GET_FEATURES) and caches the answer. Callers go by features and not by kernel
+// versions, because vendors backport them.
 func (c *Controller) Features(ctx context.Context) (Features, error) {
 	c.mu.Lock()
 	known := c.features

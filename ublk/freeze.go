@@ -18,9 +18,9 @@ const (
 	fiThaw   = 0xc0045878
 )
 
-// ServeFreeze is the main of a helper that freezes the file systems on the disk at path, and thaws
-// them when in ends. It reports by one line, which is empty or an error. Only the helper can be
-// relied on to thaw, so it is never killed, and keeps them from being unmounted.
+// ServeFreeze is the main function of a helper that freezes the file systems on the disk at path, and thaws them when
+// in ends. It reports in one line, which is empty or an error. Only the helper can be relied on to thaw, so it is never
+// killed, and it keeps the file systems from being unmounted.
 func ServeFreeze(path string, in io.Reader, out io.Writer) error {
 	signal.Ignore(unix.SIGPIPE, unix.SIGINT, unix.SIGHUP, unix.SIGTERM)
 	frozen, err := freeze(path)
@@ -28,7 +28,7 @@ func ServeFreeze(path string, in io.Reader, out io.Writer) error {
 	if err != nil {
 		why = err.Error()
 	}
-	_, _ = fmt.Fprintln(out, why) // who does not listen any more has ended in
+	_, _ = fmt.Fprintln(out, why) // A caller that no longer listens has closed in.
 	_, err = io.Copy(io.Discard, in)
 	for _, f := range frozen {
 		if failed := unix.IoctlSetInt(int(f.Fd()), fiThaw, 0); failed != nil {
@@ -84,6 +84,6 @@ func (d devSet) openMount(h Holder) *os.File {
 		slices.ContainsFunc(d.mounts(proc+"/mountinfo"), func(m *mountinfo.Info) bool { return uint64(m.ID) == st.Mnt_id }) {
 		return f
 	}
-	_ = f.Close() // it was only looked at
+	_ = f.Close() // It was only examined.
 	return nil
 }

@@ -25,7 +25,7 @@ type Holder struct {
 	Comm  string    // the process's name; "swap", or the name of the stacked device
 	How   string    // "open", "mounted on /srv", "swap", or what is stacked on the disk and how to end that
 	Mount string    // where the disk is mounted, "" if this is no mount
-	Since time.Time // not before: the process's start, zero if it has none
+	Since time.Time // The start of the process, and so the earliest time of the use. It is zero for the kernel's own.
 
 	Writes bool // It is a mount for writing, or a stacked device that is not read-only.
 }
@@ -34,11 +34,10 @@ func (h Holder) String() string {
 	return fmt.Sprintf("opened by %s (pid %d), %s", h.Comm, h.PID, h.How)
 }
 
-// Holders lists who uses the disk at path or one of its partitions, without
-// opening it. The driver never says who opened, so this looks at the
-// descriptors, mappings and mounts of all processes, at swap, at stacked devices and at the kernel's targets; what
-// starts meanwhile may be missed. It stats files of every process, so it may
-// hang where one of them would: run it in a helper process (ServeClaim).
+// Holders lists who uses the disk at path or one of its partitions, without opening it. The driver does not say who has
+// opened a disk. So Holders searches the descriptors, mappings and mounts of all processes, swap, stacked devices and
+// the kernel's targets, and may miss a user that starts meanwhile. It stats files of every process, so it hangs if one
+// of those does. Call it only in a helper process (ServeClaim).
 func Holders(path string) ([]Holder, error) {
 	return search(path, processes, mounted, swaps, stacked, loops, targets)
 }

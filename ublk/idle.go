@@ -8,9 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ServeIdle is the main of a helper that reports, to ClaimDisk, whether nobody uses the disk
-// at path and all that was written to it is written out. It keeps nobody out: the next user may
-// be on his way.
+// ServeIdle is the main function of a helper that reports to ClaimDisk whether the disk at path is unused, and its page
+// cache is clean. It locks nobody out, so the next user may come at once.
 func ServeIdle(path string, in io.Reader, out io.Writer) error {
 	h := &hold{path: path, fd: -1}
 	return h.serve(h.idle, in, out)
@@ -70,7 +69,8 @@ func unwrittenPages(path string) ([]Holder, error) {
 // claimants returns unknownHolder if somebody has claimed the disk at path. A file system that is still being
 // unmounted, or was unmounted lazily, is in no list.
 func claimants(path string) ([]Holder, error) {
-	// Beside a plain descriptor the exclusive one is not the last, and gone in microseconds.
+	// While a plain descriptor is open, the close of the exclusive one is not the last close, and takes only
+	// microseconds.
 	plain, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", path, err)

@@ -72,8 +72,8 @@ func (l Limits) Params(sectors uint64, maxIO uint32) (uapi.Params, error) {
 	return p, nil
 }
 
-// attrs: FUA comes with the cache, since a FUA write alone is ignored, and we
-// make one block durable cheaper than a flush would.
+// attrs returns the disk's attributes. A volatile cache always comes with FUA, because we make one write durable more
+// cheaply than a flush would. The kernel ignores FUA without a cache.
 func (l Limits) attrs() (a uint32) {
 	if l.ReadOnly {
 		a |= uapi.AttrReadOnly

@@ -7,9 +7,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ServeLock is ServeClaim for a disk that the caller has just found closed. It searches no
-// processes, so its cost does not depend on theirs. Somebody who has opened the disk since is
-// noticed by his claim or by his pages in the cache, and else finds the disk read-only.
+// ServeLock is ServeClaim for a disk that the caller has just found closed. It searches no processes, so its cost does
+// not depend on their number. A user that has opened the disk since is noticed by its claim or by its pages in the
+// cache, and otherwise finds the disk read-only.
 func ServeLock(path string, in io.Reader, out io.Writer) error {
 	h := &hold{path: path, fd: -1}
 	return h.serve(h.lock, in, out)
@@ -33,7 +33,7 @@ func (h *hold) lock() report {
 		r = refusal(nil, fmt.Errorf("look at the page cache of %s: %w", h.path, err))
 	} else if cache.Cache > 0 {
 		r = refusal([]Holder{{Comm: "?", How: "opened just now"}}, nil)
-	} else if r = h.writeOut(); !r.Lost { // an error of an earlier write may be untold
+	} else if r = h.writeOut(); !r.Lost { // The error of an earlier write may not have been reported yet.
 		return r
 	}
 	_ = h.letGo() // the error that counts is the first

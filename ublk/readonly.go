@@ -34,7 +34,7 @@ func setReadOnly(path string, readOnly bool) error {
 	return nil
 }
 
-// Announce has udev look again at what is on the disk of device id.
+// Announce makes udev probe the disk of device id again.
 func Announce(id int) error {
 	return os.WriteFile(fmt.Sprintf("/sys/block/ublkb%d/uevent", id), []byte("change"), 0)
 }

@@ -8,11 +8,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Untrusted runs f on a thread without CAP_SYS_ADMIN. If a queue is fetched from in
-// there, the kernel never looks for partitions on the disk, nor lets anybody ask for
-// that (GD_SUPPRESS_PART_SCAN): DRBD's disks have none either, and what a virtual
-// machine has on its disk is not for the host. UBLK_F_NO_AUTO_PART_SCAN is for Linux
-// 7.0, and leaves BLKRRPART.
+// Untrusted runs f on a thread without CAP_SYS_ADMIN. If a queue is first fetched from such a thread, the kernel never
+// scans the disk for partitions, and refuses requests to do so (GD_SUPPRESS_PART_SCAN). DRBD's disks have no partitions
+// either, and those of a virtual machine are not for the host. UBLK_F_NO_AUTO_PART_SCAN needs Linux 7.0, and still
+// allows BLKRRPART.
 func Untrusted(f func() error) (err error) {
 	runtime.LockOSThread() // threads that the runtime starts meanwhile don't inherit it
 	defer runtime.UnlockOSThread()

@@ -13,13 +13,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// STOP_DEV of a device that can be recovered fails all I/O from then on: what the
-// page cache still has to write is thrown away, though write and close succeeded
-// (ublk_stop_dev sets force_abort before del_gendisk). Nor does a close write it,
-// unless it is the last one. So it is written before.
+// STOP_DEV of a recoverable device fails all I/O from then on (ublk_stop_dev sets force_abort before del_gendisk).
+// Dirty pages in the page cache are thrown away, although their write and close have succeeded. A close does not write
+// them back either, unless it is the last one. So this file writes them back before the stop.
 
-// UnwrittenError says that the kernel could not write what applications had
-// written to a disk. It does so once: the pages count as clean then.
+// UnwrittenError says that the kernel could not write back what applications had written to a disk. The kernel reports
+// that only once, because the pages count as clean afterwards.
 type UnwrittenError struct {
 	Path string
 	Why  string
@@ -29,7 +28,7 @@ func (e *UnwrittenError) Error() string {
 	return fmt.Sprintf("what was written to %s did not reach it: %s", e.Path, e.Why)
 }
 
-// hold is a disk that a claim helper has.
+// heldDisk is a disk that a claim helper has.
 type hold struct {
 	path string
 
@@ -39,11 +38,10 @@ type hold struct {
 	over     bool // let go
 }
 
-// take claims the disk and has all that was written to it written out.
+// take claims the disk and writes its page cache back, in two rounds.
 //
-// The first round may take long, and leaves the disk as it is. Then it is read-only:
-// who opened it meanwhile is found by his descriptor, and what he wrote in the second
-// round.
+// The first round may take long, and leaves the disk writable. Then the disk is made read-only. A program that has
+// opened it meanwhile is found by its descriptor, and the second round writes back what that program has written.
 func (h *hold) take() report {
 	fd, holders, err := claim(h.path)
 	if err != nil || len(holders) > 0 {
@@ -106,8 +104,8 @@ func (h *hold) free() bool {
 	return h.fd < 0
 }
 
-// makeReadOnly makes the disk read-only: writes to its page cache fail from then on, those
-// of pages that are there do not.
+// makeReadOnly makes the disk read-only. New writes to its page cache fail from then on, but the writeback of dirty
+// pages does not.
 func (h *hold) makeReadOnly() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -147,10 +145,9 @@ func IsReadOnly(id int) bool {
 	return err == nil && bytes.HasPrefix(b, []byte("1"))
 }
 
-// writeOut has the page cache of the disk at path, and of its partitions, written
-// and waits for that. An error that nobody was told of yet counts, too. The disk's
-// own cache is not flushed: a disk whose I/O is suspended passes if nothing is to be
-// written.
+// writeOut writes back the page cache of the disk at path and of its partitions, and waits for that. It also returns an
+// earlier writeback error that nobody has been told of yet. It does not flush the disk's own cache, so a disk whose I/O
+// is suspended passes if it has no dirty pages.
 func writeOut(path string) error {
 	var st unix.Stat_t
 	if err := unix.Stat(path, &st); err != nil {
@@ -178,8 +175,8 @@ func writeOut(path string) error {
 	return nil
 }
 
-// Written returns how much was written to the disk of device id, in sectors. While
-// the page cache is being written, that it grows says that it goes on.
+// Written returns how many sectors were written to the disk of device id. During a writeback, a growing number shows
+// progress.
 func Written(id int) (uint64, error) {
 	b, err := os.ReadFile(fmt.Sprintf("/sys/block/ublkb%d/stat", id))
 	if err != nil {
@@ -196,8 +193,8 @@ func Written(id int) (uint64, error) {
 // others are the holders that are no helpers like this one.
 func others(holders []Holder) []Holder { return slices.DeleteFunc(holders, leftBehind) }
 
-// leftBehind tells whether a holder is a helper like this one: the same program for the same
-// disk, whatever its verb. It ends when the pages are written that we wait for, too.
+// leftBehind reports whether a holder is a helper like this one: the same program for the same disk, with any verb.
+// Such a helper waits for the same writeback, and ends with it.
 func leftBehind(h Holder) bool {
 	if h.PID == 0 || h.How != "open" {
 		return false

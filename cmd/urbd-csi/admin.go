@@ -16,7 +16,8 @@ import (
 
 const listingPatience = 30 * time.Second
 
-// adminCommand declares the common flags, and returns what runs do with a controller that never leads.
+// adminCommand declares the common flags. The function that it returns calls do with a controller that never takes the
+// Lease.
 func adminCommand(flags *flag.FlagSet, o *controller.Options, do func(context.Context, *controller.Controller) error) func(context.Context) error {
 	connect := clusterFlags(flags, o)
 	return func(ctx context.Context) error {

@@ -51,8 +51,9 @@ const (
 
 	exitUsage = 2
 
-	// comebackPatience is how long the sidecars stay after a term. A slow API server ends terms that the same controller
-	// takes up again, and the kubelet waits longer before each new start of a sidecar.
+	// sidecarGracePeriod is how long the sidecars stay connected after this controller has lost the Lease. With a slow
+	// API server the same controller often takes the Lease again, and the kubelet waits longer before each restart of a
+	// sidecar.
 	comebackPatience = 20 * time.Second
 
 	certifyPeriod = 5 * time.Second
@@ -60,17 +61,18 @@ const (
 	// networkEnv names the network of the replication, for the controller and for the commands that run beside it.
 	networkEnv = "URBD_CSI_NETWORK"
 
-	// These name the location of snapshots and backups, and its Secret, in the same way.
+	// These name the backup location and its Secret, in the same way.
 	locationEnv, locationSecretEnv = "URBD_CSI_LOCATION", "URBD_CSI_LOCATION_SECRET"
 
-	// stopNoticeEnv names the file that tells an agent or a daemon that the kubelet stops it, and not a shutdown.
+	// stopNoticeEnv names the file that tells an agent or a daemon that the kubelet is stopping it, and the node is not
+	// shutting down.
 	stopNoticeEnv = "URBD_STOP_NOTICE"
 )
 
 // A command declares its flags, and returns what runs when they have been read.
 type command struct {
 	declare func(*flag.FlagSet) func(context.Context) error
-	words   int // How many follow the flags.
+	words   int // The number of arguments that follow the flags.
 	failure int // The exit code for an error.
 }
 
@@ -91,7 +93,7 @@ var commands = map[string]command{
 	"relay":      {declare: relayCommand, words: 2, failure: 255}, // urbdadm runs it in place of ssh.
 }
 
-// exitCode is an error that needs no words.
+// exitCode is an error that only sets the exit code, and prints no message.
 type exitCode int
 
 func (c exitCode) Error() string { return fmt.Sprint("exit code ", int(c)) }
@@ -179,7 +181,7 @@ func guardCommand(*flag.FlagSet) func(context.Context) error {
 
 func taskCommand(*flag.FlagSet) func(context.Context) error {
 	return func(ctx context.Context) error {
-		signal.Ignore(syscall.SIGPIPE) // Without its agent, a task still has restic give up its lock.
+		signal.Ignore(syscall.SIGPIPE) // After the end of its agent, a task still has to let restic release its lock.
 		return task.Serve(ctx, os.Stdin, os.Stdout)
 	}
 }
@@ -188,7 +190,7 @@ func noticeCommand(*flag.FlagSet) func(context.Context) error {
 	return func(context.Context) error { return os.WriteFile(os.Getenv(stopNoticeEnv), nil, 0o600) }
 }
 
-// clusterFlags declares the flags for the way to the API server and the agents, and returns what goes that way.
+// clusterFlags declares the flags for reaching the API server and the agents, and returns the function that connects.
 func clusterFlags(flags *flag.FlagSet, o *controller.Options) func(context.Context) (*kube.Cluster, error) {
 	own, _ := os.ReadFile("/var/run/secrets/kubernetes.io/serviceaccount/namespace") // Outside of a pod there is no token either.
 	namespace := flags.String("namespace", strings.TrimSpace(string(own)), "The namespace of the volumes' Secrets.")
@@ -206,7 +208,7 @@ func clusterFlags(flags *flag.FlagSet, o *controller.Options) func(context.Conte
 			return nil, fmt.Errorf("%w. Correct the chart's csi.replicationNetwork", err)
 		}
 		if o.Location, o.LocationSecret = os.Getenv(locationEnv), os.Getenv(locationSecretEnv); o.Location != "" {
-			if _, err := backup.ParsePlace(farcopy.ResticPrefix + o.Location); err != nil { // It refuses one with a password.
+			if _, err := backup.ParsePlace(farcopy.ResticPrefix + o.Location); err != nil { // It refuses a location that contains a password.
 				return nil, fmt.Errorf("the chart's csi.backup.location: %w", err)
 			}
 		}
@@ -267,8 +269,8 @@ func keepCertificates(ctx context.Context, cluster *kube.Cluster, prefix, dir st
 	}
 }
 
-// runController serves the sidecars. They wait while Probe says that this controller does not lead, and start anew when
-// their connection ends after its term.
+// runController serves the sidecars. They wait while Probe says that this controller does not lead. After it has lost
+// the Lease it closes their connections, which restarts them.
 func runController(ctx context.Context, c *controller.Controller, socket string, log zerolog.Logger, compete func(context.Context, func(context.Context))) error {
 	deposed := make(chan struct{}, 1)
 	all, ctx := errgroup.WithContext(ctx)

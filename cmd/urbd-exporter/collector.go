@@ -14,7 +14,7 @@ import (
 	"github.com/urbd/urbd/internal/cli/build"
 )
 
-// collector asks the daemon each time that somebody asks us.
+// collector queries the daemon for each scrape.
 type collector struct{ log io.Writer }
 
 func (*collector) Describe(to chan<- *prometheus.Desc) {
@@ -23,7 +23,7 @@ func (*collector) Describe(to chan<- *prometheus.Desc) {
 	}
 }
 
-// Collect passes on what the daemon says. Without one there is urbd_up alone.
+// Collect sends the daemon's metrics. Without a daemon it sends only urbd_up.
 func (c *collector) Collect(to chan<- prometheus.Metric) {
 	err := sender(to).daemon()
 	sender(to).flag(up, err == nil)

@@ -1,5 +1,5 @@
-// Command urbd-exporter tells Prometheus what urbd does. It is a program of its own: the
-// daemon opens no port, and who does not want metrics runs nothing.
+// Command urbd-exporter serves urbd's metrics to Prometheus. It is a program of its own, so that the daemon opens no
+// HTTP port, and a node without monitoring runs nothing for it.
 package main
 
 import (
@@ -89,7 +89,7 @@ func printAll(from prometheus.Gatherer, out io.Writer) error {
 	return err
 }
 
-// listen takes the place of a socket that an exporter left behind that was killed.
+// listen listens at an address. It replaces a Unix socket that a killed exporter has left behind.
 func listen(address string) (net.Listener, error) {
 	if !strings.Contains(address, "/") {
 		return net.Listen("tcp", address)

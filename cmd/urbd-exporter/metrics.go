@@ -15,8 +15,8 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
-// A metric is a line of the list of all. Those that drbd-reactor has too have its names,
-// labels and units, so that dashboards and alerts for it work.
+// A metric describes one family of series. Those that drbd-reactor has too have its names, labels and units, so that
+// its dashboards and alerts work.
 type metric struct {
 	name, help string
 	labels     []string
@@ -152,7 +152,7 @@ func (s sender) flag(m *metric, value bool, labels ...string) {
 	s.put(m, n, labels...)
 }
 
-// times puts a histogram as the daemon has it: see genl.LatencyWords.
+// times sends a histogram that the daemon has given in the form of genl.LatencyWords.
 func (s sender) times(m *metric, words []uint64, labels ...string) {
 	buckets, count := map[float64]uint64{}, uint64(0)
 	for i, bound := range genl.LatencyBounds() {

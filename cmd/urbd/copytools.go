@@ -38,8 +38,8 @@ func copyTools(dir string) error {
 	return nil
 }
 
-// isDiskTrouble finds the errors that are only warned of. The daemon's pod starts only after the copy has succeeded, and the
-// volumes need the daemon more than other pods need the newest tools.
+// isDiskTrouble reports whether an error of the copy only deserves a warning. The daemon's pod starts only after the
+// copy has succeeded, and the volumes need the daemon more than other pods need the newest tools.
 func isDiskTrouble(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || errors.Is(err, syscall.EROFS) || errors.Is(err, syscall.EIO)
 }

@@ -12,10 +12,9 @@ import (
 	"github.com/urbd/urbd/internal/stored"
 )
 
-// reportCrashes has the runtime leave a report in the run directory if it ends this
-// process: an unhandled panic, a fault, a fatal error. It tells whether the daemon before
-// left one. Without one that was killed from outside, or ended as planned, and no request
-// is to blame for it.
+// reportCrashes makes the Go runtime write a report into the run directory if the runtime ends this process, after an
+// unhandled panic, a fault or a fatal error. It reports whether the previous daemon left such a report. A daemon that
+// left none was killed from outside or ended as planned, so no request is suspected of having crashed it.
 func reportCrashes(runDir string, log zerolog.Logger) (crashed bool) {
 	path := filepath.Join(runDir, "crash")
 	if text := beginningOf(path); len(text) > 0 {
@@ -46,7 +45,7 @@ func beginningOf(path string) []byte {
 		return nil
 	}
 	defer f.Close()
-	text, _ := io.ReadAll(io.LimitReader(f, 4096)) // A part is as good.
+	text, _ := io.ReadAll(io.LimitReader(f, 4096)) // After an error, the part that was read is enough.
 	return text
 }
 
@@ -55,6 +54,6 @@ func crashOutput(path string) error {
 	if err != nil {
 		return err
 	}
-	defer f.Close() // the runtime has a descriptor of its own
+	defer f.Close() // The runtime has duplicated the descriptor.
 	return debug.SetCrashOutput(f, debug.CrashOptions{})
 }

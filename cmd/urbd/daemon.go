@@ -20,19 +20,21 @@ import (
 	"github.com/urbd/urbd/internal/health/machine"
 )
 
-// daemon is the process; it serves until a signal, or until a successor is there.
+// daemon is the state of the process, which serves until it gets a signal or a successor takes over. A term is one
+// period of serving. A process has more than one term only if a successor fails, and the process takes the resources
+// back.
 type daemon struct {
 	o    options
 	log  zerolog.Logger
-	book *logbook.Book // what log has said of trouble
-	self string        // path of the program
+	book *logbook.Book // It collects the log's warnings and errors for 'urbdadm health'.
+	self string        // The path of this program.
 
-	crashed bool      // the one before did, by itself
-	port    *os.File  // the admin socket; nil before the first term
-	lender  io.Closer // lends netlink sockets to tools in other network namespaces
+	crashed bool      // The previous daemon has crashed, and was not killed from outside.
+	port    *os.File  // The admin socket. It is nil before the first term.
+	lender  io.Closer // It lends netlink sockets to tools in other network namespaces.
 }
 
-// newDaemon prepares the process, which may mean to run the program once more.
+// newDaemon prepares the process. To leave a private mount namespace, it may execute the program again.
 func newDaemon(o options) (*daemon, error) {
 	book := &logbook.Book{}
 	log, err := newLog(o, book)
@@ -42,14 +44,14 @@ func newDaemon(o options) (*daemon, error) {
 	if os.Geteuid() != 0 {
 		return nil, errors.New("urbd has to run as root: it serves block devices and answers for their administration")
 	}
-	unix.Umask(unix.Umask(0o022) | 0o022) // what we make, and what handlers make, is root's to write
+	unix.Umask(unix.Umask(0o022) | 0o022) // Only root may write the files that the daemon and its handlers create.
 	if err := shareMounts(); err != nil {
 		log.Warn().Err(err).Msg("mounts")
 	}
 	if o.runDir, err = filepath.Abs(o.runDir); err != nil {
 		return nil, err
 	}
-	if err := os.Chdir("/"); err != nil { // the folder it was started in can be unmounted
+	if err := os.Chdir("/"); err != nil { // The folder in which the daemon was started can then be unmounted.
 		return nil, err
 	}
 	harden(log)
@@ -61,7 +63,7 @@ func newDaemon(o options) (*daemon, error) {
 	return &daemon{o: o, log: log, book: book, self: self, crashed: reportCrashes(o.runDir, log)}, err
 }
 
-// run is the life of the daemon. from, if there is one, serves the resources now.
+// run runs the daemon until it ends. from is the daemon that serves the resources now, or nil if this is no upgrade.
 func run(o options, from *predecessor) error {
 	d, err := newDaemon(o)
 	if err != nil {
@@ -78,17 +80,18 @@ func run(o options, from *predecessor) error {
 		if heir.succeed(err) {
 			return nil
 		}
-		from, failed = nil, heir // we go on
+		from, failed = nil, heir // The successor has failed, so this process begins another term.
 		d.log.Error().EmbedObject(logbook.Note).Msg("the successor failed: back in service")
 	}
 }
 
-// serve is one term of service: it takes over what is there, and ends when ctx does
-// or, with an heir, when one is ready. Block devices stay then, and wait. failed is the heir of our last term, or nil.
+// serve runs one term. It takes over the existing resources, and returns when ctx ends or when a successor is ready,
+// which it then returns. The block devices stay in both cases, and their I/O waits. failed is the successor that has
+// failed at the end of the previous term, or nil.
 func (d *daemon) serve(ctx context.Context, from *predecessor, failed *successor) (*successor, error) {
 	n, err := node.New(node.Config{RunDir: d.o.runDir, VarLib: folders.VarLib, Sockets: "/etc/urbd-nbd.conf", Self: d.self, Adm: usermodeHelper(d.self, d.log), Log: d.log, Logbook: d.book, Crashed: d.crashed,
 		LocalFlush: os.Getenv(localFlush) == "1", MaxResyncs: maxResyncs(d.log), SumCache: sumCache(d.log), BlockDevicesOnly: os.Getenv("URBD_BLOCK_DEVICES_ONLY") == "1"})
-	d.crashed = false // what comes back to us in another term left it as planned
+	d.crashed = false // A later term takes over resources that this process has closed in order.
 	if err != nil {
 		return nil, err
 	}
@@ -130,7 +133,7 @@ func (d *daemon) serve(ctx context.Context, from *predecessor, failed *successor
 		failed.reportFailure()
 	}
 	if err = d.answer(ctx, ctl, taken); ctx.Err() != nil {
-		err = nil // a signal is how it ends, or an heir
+		err = nil // A signal or an upgrade has ended the term, which is no error.
 	}
 	probes.retire()
 	heir := door.close()
@@ -142,10 +145,10 @@ func (d *daemon) serve(ctx context.Context, from *predecessor, failed *successor
 	return d.leave(n, heir, err)
 }
 
-// announce says that we serve.
+// announce tells systemd, or the predecessor, that this daemon is serving.
 func (d *daemon) announce(ctx context.Context, n *node.Node, from *predecessor) {
 	if from != nil {
-		from.relieve(ctx, n) // it tells systemd
+		from.relieve(ctx, n) // The predecessor tells systemd.
 		return
 	}
 	if err := notify("READY=1"); err != nil {
@@ -153,11 +156,11 @@ func (d *daemon) announce(ctx context.Context, n *node.Node, from *predecessor) 
 	}
 }
 
-// leave ends a term.
+// leave ends a term by closing all resources.
 func (d *daemon) leave(n *node.Node, heir *successor, err error) (*successor, error) {
 	log := d.log.Info()
 	if heir == nil {
-		_ = notify("STOPPING=1") // systemd asked for it
+		_ = notify("STOPPING=1") // The daemon stops whether or not systemd hears of it.
 		if used := n.InUse(); used != "" {
 			log = d.log.Warn().Str("devices", used).Str("hint", "I/O of these devices waits for the next daemon; to end them: urbdadm down")
 		}

@@ -14,8 +14,8 @@ import (
 	"github.com/urbd/urbd/internal/proc/memory"
 )
 
-// What is set here is no flag: a successor of an older version would refuse one that it
-// doesn't know.
+// The settings in this file are environment variables and not flags. A successor gets the flags of its predecessor, and
+// an older version would refuse a flag that it does not know.
 
 const localFlush = "URBD_LOCAL_FLUSH"
 
@@ -44,7 +44,7 @@ func sumCache(log zerolog.Logger) int64 {
 	return int64(envNumber(log, "URBD_CHECKSUM_CACHE_MIB", usual, math.MaxInt32, "a number of MiB")) << 20
 }
 
-// pollers says how many threads may poll on so many CPUs, and for how long.
+// pollers returns how many engine threads may busy-poll on a machine with so many CPUs, and for how long.
 func pollers(log zerolog.Logger, cpus int) (int, time.Duration) {
 	us := envNumber(log, "URBD_POLL_US", 250, 1000, "a number of microseconds from 0 to 1000")
 	if us == 0 || runtime.NumCPU() == 1 {
@@ -53,8 +53,8 @@ func pollers(log zerolog.Logger, cpus int) (int, time.Duration) {
 	return cpus / 2, time.Duration(us) * time.Microsecond
 }
 
-// envNumber is a variable's value, from 0 to most. A mistake in it keeps no volume from being
-// served: the log says what is wanted, and usual holds.
+// envNumber returns the value of an environment variable, which has to be between 0 and most. A wrong value must not
+// keep volumes from being served, so envNumber logs what is wanted and returns the default, usual.
 func envNumber(log zerolog.Logger, name string, usual, most int, wanted string) int {
 	n, err := strconv.Atoi(cmp.Or(os.Getenv(name), strconv.Itoa(usual)))
 	if err != nil || n < 0 || n > most {

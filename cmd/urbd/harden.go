@@ -15,10 +15,9 @@ import (
 
 const mclOnFault = 4 // MCL_ONFAULT: pages are locked as they are used
 
-// harden prepares the process for serving disks of the machine it runs on: it
-// is not to be killed for memory, not to wait for its own disks when it needs
-// some, and not to be slowed down by its own housekeeping. What can't be had is
-// logged: it matters only under memory pressure.
+// harden prepares the process for serving block devices to its own machine. The OOM killer must spare it, its
+// allocations must not wait for writeback to its own devices, and the Go runtime must not slow it down. A setting that
+// fails is only logged, because it matters only under memory pressure.
 func harden(log zerolog.Logger) {
 	stall.Limit()
 	if err := os.WriteFile("/proc/self/oom_score_adj", []byte("-1000"), 0); err != nil {
@@ -32,7 +31,7 @@ func harden(log zerolog.Logger) {
 	if err := unix.Setrlimit(unix.RLIMIT_MEMLOCK, &unlimited); err != nil {
 		log.Warn().Err(err).Msg("RLIMIT_MEMLOCK")
 	}
-	// What was swapped out to a disk of ours could not come back through us.
+	// A page that was swapped out to one of our devices could only be read back through this daemon.
 	if err := unix.Mlockall(unix.MCL_CURRENT | unix.MCL_FUTURE | mclOnFault); err != nil {
 		log.Warn().Err(err).Msg("mlockall")
 	}

@@ -9,16 +9,16 @@ import (
 	"github.com/urbd/urbd/replication"
 )
 
-// An upgrade breaks the connections for a moment. A Primary elsewhere that is being synchronised
-// from this node alone has no data then, and its applications get errors. That is so after its own
-// upgrade beside a second Primary: just when the next node's turn comes.
+// An upgrade breaks the connections for a moment. If a Primary on another node is being resynchronised from this node
+// alone, it has no good data during that moment, and its applications get I/O errors. A Primary is in that state right
+// after its own upgrade in a dual-Primary resource, which is just when a rolling upgrade reaches the next node.
 
 const (
 	lifelinePatience = 10 * time.Second
 	lifelinePause    = 100 * time.Millisecond
 )
 
-// awaitNoLifeline waits a while for the end of such resyncs, and says why it was in vain.
+// awaitNoDependentPrimary waits a while for such resyncs to end. If they do not, its error names the Primary.
 func awaitNoLifeline(look func() []control.Resource) error {
 	for end := time.Now().Add(lifelinePatience); ; time.Sleep(lifelinePause) {
 		if err := lifeline(look()); err == nil || time.Now().After(end) {
@@ -27,7 +27,8 @@ func awaitNoLifeline(look func() []control.Resource) error {
 	}
 }
 
-// lifeline names a Primary that depends on this node, nil if there is none.
+// dependentPrimary returns an error that names a Primary whose only good data are on this node, or nil if there is
+// none.
 func lifeline(tree []control.Resource) error {
 	for i := range tree {
 		r := &tree[i]

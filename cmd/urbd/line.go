@@ -13,7 +13,7 @@ import (
 	"github.com/urbd/urbd/internal/unixsock"
 )
 
-// line is the socket pair's end.
+// handoverConn is one end of the socket pair between a daemon and its successor. Each message is a line of JSON.
 type line struct {
 	conn *os.File
 	in   *bufio.Reader
@@ -30,7 +30,7 @@ func (l *line) say(v any) error {
 	return err
 }
 
-// give says v and hands a file over with it.
+// sendWithFile sends v, and passes a file descriptor with it.
 func (l *line) give(v any, f *os.File) error {
 	b, err := jsonform.Marshal(v)
 	if err != nil {
@@ -55,8 +55,8 @@ func (l *line) give(v any, f *os.File) error {
 	return errors.Join(err, sent)
 }
 
-// take waits for a message that may bring a file, for as long as d. The other one has
-// said nothing before it: so it comes as a whole.
+// receiveWithFile waits up to d for a message that may come with a file. The other process sends nothing else before
+// this side has answered, so one read gets the whole message.
 func (l *line) take(v any, d time.Duration) (*os.File, error) {
 	if err := l.conn.SetReadDeadline(time.Now().Add(d)); err != nil {
 		return nil, err
@@ -90,7 +90,7 @@ func handedFile(rights []byte) *os.File {
 	return os.NewFile(uintptr(fds[0]), "netlink")
 }
 
-// hear waits for a message, for as long as d. io.EOF: the other one is gone.
+// receive waits up to d for a message. It returns io.EOF if the other process is gone.
 func (l *line) hear(v any, d time.Duration) error {
 	if err := l.conn.SetReadDeadline(time.Now().Add(d)); err != nil {
 		return err

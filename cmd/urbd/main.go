@@ -28,8 +28,7 @@ import (
 	"github.com/urbd/urbd/ublk"
 )
 
-// An engine's goroutine ends together with its thread, which the main thread
-// must not be.
+// An engine's goroutine ends together with its thread. This keeps engines off the main thread, which must not end.
 func init() { runtime.LockOSThread() }
 
 const usage = `Usage: urbd [options]
@@ -183,8 +182,8 @@ func exit(err error) {
 	os.Exit(0)
 }
 
-// tuneDisk is a helper process of the daemon: the kernel lets requests in flight end
-// first, and a daemon that died in that could not be replaced.
+// tuneDisk runs in a helper process. The kernel drains the requests in flight before it changes these settings, and a
+// daemon that died while it waited for that could not be replaced.
 func tuneDisk(id, timeout string) error {
 	n, err := strconv.Atoi(id)
 	d, err2 := time.ParseDuration(timeout)
@@ -195,7 +194,7 @@ func tuneDisk(id, timeout string) error {
 	return errors.Join(ublk.SetScheduler(n, "none"), ublk.SetIOTimeout(n, d))
 }
 
-// flags are the options that the daemon and its successor have.
+// flags declares the options that a daemon passes on to its successor.
 func (o *options) flags(f *flag.FlagSet) {
 	f.StringVar(&o.runDir, "run-dir", folders.Run, "The running daemon keeps its state in this folder.")
 	f.StringVar(&o.logFormat, "log-format", "json", "Write the log as json, or as console for people to read.")
@@ -203,7 +202,7 @@ func (o *options) flags(f *flag.FlagSet) {
 	f.BoolVar(&o.version, "version", false, "Print the version and exit.")
 }
 
-// args gives the options to another process.
+// args returns the options as the command line of another process.
 func (o *options) args() []string {
 	return []string{"--run-dir", o.runDir, "--log-format", o.logFormat, "--log-level", o.logLevel}
 }
@@ -227,7 +226,7 @@ func parse(args []string, out io.Writer) (o options, err error) {
 	return o, nil
 }
 
-// adviseOnWords says what somebody meant who has given the daemon words that it does not take.
+// adviseOnWords suggests a command to somebody who has given the daemon arguments that it does not take.
 func adviseOnWords(words []string) string {
 	const seeHelp = "'urbd --help' lists the commands and options of the daemon."
 	if words[0] == "help" {
@@ -263,7 +262,8 @@ func newLog(o options, book *logbook.Book) (zerolog.Logger, error) {
 	return zerolog.New(w).Level(lvl).With().Timestamp().Logger(), nil
 }
 
-// beside returns the path of a program in our own directory, or as PATH has it.
+// beside returns the path of a program in the daemon's own directory, or else its bare name, which is looked up in
+// PATH.
 func beside(self, name string) string {
 	p := filepath.Join(filepath.Dir(self), name)
 	if _, err := os.Stat(p); err == nil {

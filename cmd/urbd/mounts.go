@@ -10,14 +10,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// shareMounts runs a service where process 1 is, if its unit gave it a mount namespace
-// of its own (ProtectSystem=, PrivateTmp= and the like). Such a namespace is a copy of
-// all mounts. Those that it does not hear of being unmounted stay: file systems on other
-// devices go on living, and one on a disk of ours is flushed at the daemon's end, to
-// the daemon that just ended. Who starts the daemon by hand has it where he is. It has
-// to be called on the main thread, and returns only if the daemon can stay where it is.
+// shareMounts moves the daemon into the mount namespace of process 1, if its systemd unit has given it a private one
+// (ProtectSystem=, PrivateTmp= and the like). A private namespace copies all mounts, and keeps those whose unmount is
+// not propagated to it. Such file systems stay alive, and one on a device of ours would be flushed when the daemon
+// ends, to the daemon that has just ended. A daemon that is started by hand stays in the namespace of its caller.
+//
+// shareMounts has to be called on the main thread. It returns only if the daemon stays in its namespace.
 func shareMounts() error {
-	if os.Getenv("SYSTEMD_EXEC_PID") != strconv.Itoa(os.Getpid()) { // another's, if we inherited it
+	if os.Getenv("SYSTEMD_EXEC_PID") != strconv.Itoa(os.Getpid()) { // The variable may have been inherited from another process.
 		return nil
 	}
 	const first = "/proc/1/ns/mnt"
@@ -47,14 +47,14 @@ func sameFile(a, b *os.File) (bool, error) {
 	return err1 == nil && err2 == nil && os.SameFile(x, y), errors.Join(err1, err2)
 }
 
-// joinMounts runs the program anew in the namespace theirs. If it returns, the process
-// is where it was.
+// joinMounts executes the program again in the namespace theirs. If it returns, the process is still in the namespace
+// ours.
 func joinMounts(ours, theirs *os.File) error {
-	self, err := os.Executable() // not /proc/self/exe: it would name a file of the old namespace
+	self, err := os.Executable() // /proc/self/exe would name a file of the old namespace.
 	if err != nil {
 		return err
 	}
-	if err := unix.Unshare(unix.CLONE_FS); err != nil { // other threads stay behind until they end
+	if err := unix.Unshare(unix.CLONE_FS); err != nil { // The other threads stay in the old namespace until the exec ends them.
 		return err
 	}
 	if err := unix.Setns(int(theirs.Fd()), unix.CLONE_NEWNS); err != nil {

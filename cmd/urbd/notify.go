@@ -16,12 +16,11 @@ func notify(state string) error {
 	return err
 }
 
-// barrierPatience is how long systemd may take to read what it was told.
+// barrierTimeout is how long systemd may take to read the notifications.
 const barrierPatience = 5 * time.Second
 
-// notifyDone waits until systemd has read what it was told before: a process that
-// ends meanwhile is no longer known to belong to the unit. Mirrors
-// sd_notify_barrier.
+// notifyDone waits until systemd has read the earlier notifications. If the sender ended before that, systemd could no
+// longer tell which unit they belong to. Mirrors sd_notify_barrier.
 func notifyDone() error {
 	name := os.Getenv("NOTIFY_SOCKET")
 	if name == "" {
@@ -38,7 +37,7 @@ func notifyDone() error {
 	}
 	defer r.Close()
 	err = sendWithFile(conn, "BARRIER=1", w)
-	_ = w.Close() // systemd has it
+	_ = w.Close() // systemd has its own descriptor.
 	if err != nil {
 		return err
 	}

@@ -15,9 +15,8 @@ import (
 	"github.com/urbd/urbd/internal/health/logbook"
 )
 
-// enter makes us the daemon of this run directory and network namespace: only one gets
-// past it. lock is the caller's to close. taken, if not nil, is the stranger who has the
-// admin port.
+// enter makes this process the only daemon of its run directory and network namespace. The caller has to close lock. If
+// taken is not nil, a process that is not root's has bound the admin port.
 func (d *daemon) enter(ctl *control.Control) (lock *os.File, taken *netlink.PortTaken, err error) {
 	if lock, err = lockRunDir(d.o.runDir); err != nil {
 		return nil, nil, err
@@ -42,9 +41,8 @@ func (d *daemon) answer(ctx context.Context, ctl *control.Control, taken *netlin
 	return ctl.Serve(ctx)
 }
 
-// listen has ctl answer at the admin port. The process keeps the port from then on,
-// over all its terms, and a successor inherits it: whoever binds a free port has it,
-// root or not.
+// listen makes ctl answer at the admin port. The process keeps the port over all its terms, and a successor inherits
+// it, because any user could bind the port while it is free.
 func (d *daemon) listen(ctl *control.Control) error {
 	var err error
 	if d.port != nil {
@@ -65,11 +63,11 @@ func (d *daemon) listen(ctl *control.Control) error {
 	return nil
 }
 
-// strangerEvery is how often a daemon whose port a stranger has tries again.
+// portRetryInterval is how often the daemon tries to bind an admin port that another user's process has taken.
 const strangerEvery = 100 * time.Millisecond
 
-// outlast waits for the port until whoever has it lets go. The resources are served
-// meanwhile; nobody can administer them.
+// awaitPort waits until the admin port is free, and binds it. Meanwhile the resources are served, but nobody can
+// administer them.
 func (d *daemon) outlast(ctx context.Context, ctl *control.Control, taken *netlink.PortTaken) error {
 	d.log.Error().EmbedObject(logbook.Note).Err(taken).
 		Msg("urbdadm and urbdsetup cannot reach this daemon until that process, which is not root's, has ended")
@@ -87,7 +85,7 @@ func (d *daemon) outlast(ctx context.Context, ctl *control.Control, taken *netli
 			return nil
 		}
 		if taken, ok := errors.AsType[*netlink.PortTaken](err); ok && taken.PID != 0 && !taken.Stranger() {
-			return err // another daemon; one who ends just now cannot be seen
+			return err // Another daemon has the port. With a PID of 0, the owner may just be ending.
 		}
 	}
 }
@@ -95,8 +93,8 @@ func (d *daemon) outlast(ctx context.Context, ctl *control.Control, taken *netli
 // lockName is the file that is locked. It stays, and so shows that a daemon has been here.
 const lockName = "lock"
 
-// lockRunDir makes sure that nobody else serves what is recorded in the run directory.
-// It ends with close, and with the process. POSIX's kind of lock: no child inherits it.
+// lockRunDir makes sure that no other daemon serves the resources of the run directory. The lock ends when the file is
+// closed or the process ends. It is a POSIX lock, so no child process inherits it.
 func lockRunDir(dir string) (*os.File, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
@@ -108,7 +106,7 @@ func lockRunDir(dir string) (*os.File, error) {
 	want := unix.Flock_t{Type: unix.F_WRLCK}
 	if err := unix.FcntlFlock(f.Fd(), unix.F_SETLK, &want); err != nil {
 		has := unix.Flock_t{Type: unix.F_WRLCK}
-		_ = unix.FcntlFlock(f.Fd(), unix.F_GETLK, &has) // for the message only
+		_ = unix.FcntlFlock(f.Fd(), unix.F_GETLK, &has) // The holder is needed only for the message.
 		return nil, errors.Join(fmt.Errorf("%s is served by another urbd, process %d: stop it first (%w)", dir, has.Pid, err), f.Close())
 	}
 	return f, nil

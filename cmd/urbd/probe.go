@@ -36,7 +36,7 @@ Options:
 
 func probePath(runDir string) string { return filepath.Join(runDir, "probe.sock") }
 
-// probe is the command.
+// probe is the command "urbd probe".
 func probe(args []string, out, errs io.Writer) error {
 	f := flag.NewFlagSet("urbd probe", flag.ContinueOnError)
 	f.SetOutput(errs)
@@ -87,7 +87,7 @@ type probes struct {
 	retired   sync.Once
 }
 
-// openProbes listens in the place of a daemon before us. Its result is usable also with an error.
+// openProbes listens, and replaces the socket of a previous daemon. Its result is usable also with an error.
 func openProbes(runDir string, node interface{ Ready() error }) (*probes, error) {
 	p := &probes{node: node}
 	_ = os.Remove(probePath(runDir)) // If that fails, the next line says so.
@@ -116,13 +116,13 @@ func (p *probes) answer(c net.Conn) {
 			a.Waits = err.Error()
 		}
 	}
-	_ = jsonform.Write(c, a) // Who asked may have gone.
+	_ = jsonform.Write(c, a) // The client may have gone.
 }
 
-// notePatience is how long a daemon that ends waits for its engines to tell their connections.
+// noteTimeout is how long a stopping daemon waits for its engines to report their connections.
 const notePatience = 2 * time.Second
 
-// close ends the answers.
+// close stops answering probes.
 func (p *probes) close() {
 	p.retire()
 	if p.listener != nil {
@@ -138,7 +138,7 @@ func (p *probes) noteConnections() {
 	p.recovered.Store(false)
 	noted := make(chan struct{})
 	go func() {
-		_ = p.node.Ready() // Only its note matters now.
+		_ = p.node.Ready() // Ready also stores which connections are up, and only that matters here.
 		close(noted)
 	}()
 	select {

@@ -18,7 +18,7 @@ import (
 
 const (
 	stopNoticeEnv = "URBD_STOP_NOTICE" // The path of that file.
-	// shutdownPatience is below the 60 seconds after which the chart has the daemon killed.
+	// shutdownTimeout is below the 60 seconds after which the chart has the daemon killed.
 	shutdownPatience = 55 * time.Second
 )
 

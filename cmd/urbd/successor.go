@@ -18,24 +18,23 @@ import (
 	"github.com/urbd/urbd/internal/release"
 )
 
-// takeOver is the command by which a daemon starts its successor. The two talk
-// over a socket pair, a line of JSON each:
+// takeOver is the command with which a daemon starts its successor. The two exchange lines of JSON over a socket pair:
 //
 //	old                       new
-//	  --starts-->             prepares all that can be had beside the old one
-//	  <--hello--              it could begin now
+//	  --starts-->             prepares all that it can while the old one serves
+//	  <--hello--              it could take over now
 //	  (with many resources, some of them go ahead in turns: see turns.go)
-//	brings I/O to rest, closes everything
+//	quiesces I/O, closes everything
 //	  --go, admin socket-->   rebuilds the resources, takes the block devices over
 //	  <--done--               it serves
 //	tells systemd, exits
 //
-// Until "done" the old one is ready to go on: if the new one dies, fails or says
-// nothing for too long, it is killed, and the old one takes over what it gave away.
+// Until "done" the old daemon is ready to go on. If the new daemon dies, fails or stays silent for too long, the old
+// daemon kills it and takes the resources back.
 const takeOver = "take-over"
 
-// How long the new one may need: to get ready, while the old one serves; to serve,
-// while I/O waits; of which for block devices to come back.
+// These are the successor's timeouts: to get ready while the old daemon serves, to serve while I/O waits, and within
+// that, to recover the block devices.
 const (
 	readyPatience  = 30 * time.Second
 	servePatience  = 20 * time.Second
@@ -53,13 +52,13 @@ func ownHello() hello {
 	return hello{Version: version, Level: release.Current}
 }
 
-// word tells the successor what it may take over: the resources of a turn, or without any, all the rest.
+// goAhead tells the successor what it may take over: the resources of one turn, or all the rest if Turn is empty.
 type word struct {
 	Turn []string `json:",omitempty"`
 }
 
 type done struct {
-	Waits string `json:",omitempty"` // devices that are not back yet, and why
+	Waits string `json:",omitempty"` // The devices that are not back yet, and why.
 	Err   string `json:",omitempty"`
 }
 
@@ -69,15 +68,15 @@ type successor struct {
 	line    *line
 	cmd     *exec.Cmd
 	hello   hello
-	began   time.Time       // when the I/O that waits now began to; zero if none does
-	longest time.Duration   // the longest pause of the turns that are over
-	lags    bool            // I/O of an earlier turn may still wait
-	failed  error           // why a turn has failed, and after succeed why it was taken out
-	verdict chan<- answer   // what becomes of it, for who asked
-	told    <-chan struct{} // closed when who asked knows
+	began   time.Time       // When the present pause of I/O began. It is zero if no I/O waits.
+	longest time.Duration   // The longest pause of the turns that are over.
+	lags    bool            // I/O of an earlier turn may still wait.
+	failed  error           // Why a turn has failed, or after takeOver why the successor was killed.
+	verdict chan<- answer   // It gets the outcome, for the client that has asked for the upgrade.
+	told    <-chan struct{} // It is closed when that client has been answered.
 }
 
-// startSuccessor runs program beside us until it is ready to take over.
+// startSuccessor starts program, and waits until it is ready to take over.
 func startSuccessor(d *daemon, program string) (*successor, error) {
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
@@ -87,7 +86,7 @@ func startSuccessor(d *daemon, program string) (*successor, error) {
 	s := &successor{d: d, line: newLine(ours), cmd: exec.Command(program, append([]string{takeOver}, d.o.args()...)...)}
 	s.cmd.Stdout, s.cmd.Stderr, s.cmd.ExtraFiles = os.Stdout, os.Stderr, []*os.File{theirs}
 	err = s.cmd.Start()
-	_ = theirs.Close() // the child has it
+	_ = theirs.Close() // The child has its own descriptor.
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("it does not start: %w", err), ours.Close())
 	}
@@ -95,15 +94,15 @@ func startSuccessor(d *daemon, program string) (*successor, error) {
 		return nil, s.notReady(err)
 	}
 	if err := s.fits(); err != nil {
-		_ = s.end() // it fails as it was killed
+		_ = s.end() // The error only says that the process was killed.
 		return nil, err
 	}
 	return s, nil
 }
 
-// notReady says why there was no hello.
+// notReady ends a successor that has sent no hello, and explains why it has not.
 func (s *successor) notReady(why error) error {
-	_ = s.end() // how it ended is known then
+	_ = s.end() // Afterwards ProcessState says how the process has ended.
 	switch {
 	case errors.Is(why, os.ErrDeadlineExceeded):
 		return fmt.Errorf("it did not say within %v that it is ready, and was killed: is it urbd?", readyPatience)
@@ -113,7 +112,8 @@ func (s *successor) notReady(why error) error {
 	return fmt.Errorf("it is not urbd: %w", why)
 }
 
-// fits also holds against --force, because the two daemons would misread what is handed over.
+// fits refuses a successor whose protocol level is too far from ours. --force does not override that, because the two
+// daemons would misread what is handed over.
 func (s *successor) fits() error {
 	if s.hello.Err != "" {
 		return errors.New(s.hello.Err)
@@ -123,25 +123,25 @@ func (s *successor) fits() error {
 
 // end kills the process, if it has not ended, and waits until it is gone.
 func (s *successor) end() error {
-	_ = s.line.conn.Close() // a socket: nothing can be lost
+	_ = s.line.conn.Close() // Closing a socket loses nothing.
 	_ = s.cmd.Process.Kill()
 	return s.cmd.Wait()
 }
 
-// begin marks when I/O began to wait.
+// begin notes the time at which I/O begins to wait.
 func (s *successor) begin() {
 	if s.began.IsZero() {
 		s.began = time.Now()
 	}
 }
 
-// succeed hands over, after we closed everything, closing with that error. It
-// returns false if we have to go on.
+// takeOver lets the successor take over, after this daemon has closed everything. closing is the error of that.
+// takeOver returns false if the successor has failed, and this daemon has to serve again.
 func (s *successor) succeed(closing error) bool {
 	if closing != nil {
 		s.d.log.Error().Err(closing).Msg("what is handed over was not closed in order")
 	}
-	mayReturn := !errors.Is(closing, node.ErrStuck) // or engines of ours live
+	mayReturn := !errors.Is(closing, node.ErrStuck) // With ErrStuck, some of our engines still run.
 	var is done
 	err := s.failed
 	if err == nil {
@@ -153,17 +153,18 @@ func (s *successor) succeed(closing error) bool {
 	if err != nil && mayReturn {
 		s.failed = fmt.Errorf("urbd %s failed (%w) and was taken out again after %v: urbd %s serves on; the daemon's log says more",
 			s.hello.Version, err, time.Since(s.began).Round(time.Millisecond), version)
-		_ = s.end() // it fails as it was killed
+		_ = s.end() // The error only says that the process was killed.
 		return false
 	}
 	s.handedOver(&is, err)
 	return true
 }
 
-// reportFailure answers the command after succeed has returned false. The answer says that we serve on, so it is given when we do.
+// reportFailure answers the client after takeOver has returned false. The answer says that this daemon serves again, so
+// it is sent only when that is true.
 func (s *successor) reportFailure() { s.verdict <- answer{Err: s.failed.Error()} }
 
-// hearDone waits until the successor serves what it was given.
+// awaitDone waits until the successor serves what it was given.
 func (s *successor) hearDone(is *done) error {
 	if err := s.line.hear(is, servePatience); err != nil || is.Err == "" {
 		return err
@@ -171,7 +172,7 @@ func (s *successor) hearDone(is *done) error {
 	return errors.New(is.Err)
 }
 
-// letGo says that it is the successor's turn, and gives it the admin port.
+// letGo tells the successor to take over all the rest, and passes the admin port to it.
 func (s *successor) letGo() error {
 	if s.d.port != nil {
 		return s.line.give(word{}, s.d.port)
@@ -179,7 +180,7 @@ func (s *successor) letGo() error {
 	return s.line.say(word{})
 }
 
-// handedOver tells everybody who is the daemon now.
+// handedOver tells the log, systemd and the client which process is the daemon now.
 func (s *successor) handedOver(is *done, err error) {
 	pid := s.cmd.Process.Pid
 	waited := "I/O waited for at most"
@@ -199,20 +200,20 @@ func (s *successor) handedOver(is *done, err error) {
 	s.verdict <- answer{Text: text, Waits: is.Waits}
 	select {
 	case <-s.told:
-	case <-time.After(time.Second): // it does not read
+	case <-time.After(time.Second): // The client does not read its answer.
 	}
 }
 
 // predecessor is the daemon that started us.
 type predecessor struct{ *line }
 
-// runSuccessor is the life of a daemon that another one started.
+// runSuccessor runs a daemon that another daemon has started.
 func runSuccessor(o options) error {
 	const fd = 3 // the first of exec.Cmd.ExtraFiles
 	if _, err := unix.Getpeername(fd); err != nil {
 		return fmt.Errorf("%s is how a running urbd starts its successor: see urbd upgrade --help", takeOver)
 	}
-	_ = shareMounts() // while fd outlives an exec; what is wrong newDaemon says
+	_ = shareMounts() // This has to come while fd still survives an exec. newDaemon logs a failure.
 	unix.CloseOnExec(fd)
 	p := &predecessor{newLine(os.NewFile(fd, "predecessor"))}
 	err := client.CheckLevel()
@@ -220,13 +221,13 @@ func runSuccessor(o options) error {
 		err = run(o, p)
 	}
 	if err != nil {
-		_ = p.say(done{Err: err.Error()}) // it may have gone, or known better
+		_ = p.say(done{Err: err.Error()}) // The predecessor may have gone, or may have given up on us already.
 	}
 	return err
 }
 
-// await says that we are ready and takes over the turns until the other one has closed
-// everything. It returns the admin socket, if the other one has it.
+// await sends the hello, and takes over the resources of each turn until the predecessor has closed everything. It
+// returns the admin socket, if the predecessor has it.
 func (p *predecessor) await(ctx context.Context, n heirOfTurns, log zerolog.Logger) (port *os.File, err error) {
 	if err := p.say(ownHello()); err != nil {
 		return nil, err
@@ -247,8 +248,8 @@ func (p *predecessor) await(ctx context.Context, n heirOfTurns, log zerolog.Logg
 	}
 }
 
-// relieve says that we serve, once block devices are back.
+// relieve tells the predecessor that this daemon serves, once the block devices are back.
 func (p *predecessor) relieve(ctx context.Context, n *node.Node) {
-	_ = p.say(settle(ctx, n, devicePatience)) // if it has gone, we are the daemon all the same
+	_ = p.say(settle(ctx, n, devicePatience)) // If the predecessor has gone, this process is the daemon all the same.
 	_ = p.conn.Close()
 }

@@ -16,14 +16,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A container ends with its first process, but an upgrade ends the daemon's process. So the first
-// process is a supervisor, which does what systemd does for urbd.service. The daemon tells it by
-// systemd's protocol when it is ready and which process has taken over, so every version can.
+// A container ends with its first process, but an upgrade ends the daemon's process. So the first process is a
+// supervisor, which does what systemd does for urbd.service. The daemon reports by sd_notify when it is ready and which
+// process has taken over, so the supervisor works with every version of the daemon.
 
 // restartPause is the least time between two starts of the daemon.
 const restartPause = time.Second
 
-// lastDaemonPatience is how long the killed daemon of the container before may take to be gone.
+// lastDaemonTimeout is how long the killed daemon of the previous container may take to be gone.
 const lastDaemonPatience = 10 * time.Second
 
 // supervisor is the state of "urbd supervise".
@@ -32,8 +32,8 @@ type supervisor struct {
 	log     zerolog.Logger
 	notices string // The path of the socket at which daemons notify us.
 
-	program  string    // What the daemon runs; it changes with an upgrade.
-	daemon   int       // Its process.
+	program  string    // The daemon's program, which changes with an upgrade.
+	daemon   int       // The daemon's process ID.
 	started  time.Time // When we last started one.
 	served   bool      // A daemon has been ready, so block devices may be waiting.
 	stopping bool
@@ -121,7 +121,7 @@ func (s *supervisor) prepare() (socket *net.UnixConn, err error) {
 	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil {
 		return nil, fmt.Errorf("PR_SET_CHILD_SUBREAPER: %w", err)
 	}
-	_ = os.WriteFile("/proc/self/oom_score_adj", []byte("-1000"), 0) // The daemon warns if that can't be had.
+	_ = os.WriteFile("/proc/self/oom_score_adj", []byte("-1000"), 0) // The daemon warns if this is not allowed.
 	s.notices = filepath.Join(s.o.runDir, "supervisor.sock")
 	if other, err := net.Dial("unixgram", s.notices); err == nil {
 		return nil, errors.Join(fmt.Errorf("%s is served by another urbd: stop it first", s.o.runDir), other.Close())
@@ -130,8 +130,8 @@ func (s *supervisor) prepare() (socket *net.UnixConn, err error) {
 	return net.ListenUnixgram("unixgram", &net.UnixAddr{Name: s.notices, Net: "unixgram"})
 }
 
-// readNotices passes on one notice before it reads the next. To read a barrier closes the descriptor
-// that comes with it, so a daemon that hands over ends only after we have heard of its successor.
+// readNotices passes on each notice before it reads the next. Reading a barrier closes the descriptor that comes with
+// it, so a daemon that hands over ends only after the supervisor has heard of its successor.
 func readNotices(socket *net.UnixConn, to chan<- string) {
 	for b := make([]byte, 4096); ; {
 		n, err := socket.Read(b)
@@ -224,7 +224,7 @@ func (s *supervisor) reap() (daemon unix.WaitStatus, ended bool) {
 	}
 }
 
-// exitCode is a process's end as a shell has it.
+// exitCode returns the exit status that a shell would report.
 func exitCode(status unix.WaitStatus) int {
 	if status.Signaled() {
 		return 128 + int(status.Signal())

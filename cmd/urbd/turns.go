@@ -28,7 +28,7 @@ const (
 	turnsPatience = 30 * time.Second
 )
 
-// giverOfTurns and heirOfTurns are a node.Node.
+// turnSender and turnReceiver are the parts of a node.Node that the old daemon and the new one need.
 type (
 	giverOfTurns interface {
 		PlanTurns() [][]string
@@ -75,7 +75,7 @@ func (p *predecessor) takeTurn(ctx context.Context, n heirOfTurns, names []strin
 	if err := n.RecoverTurn(ctx, names); err != nil {
 		log.Error().Err(err).Msg("not everything of the last daemon could be brought back")
 	}
-	_ = p.say(settle(ctx, n, turnPatience, names...)) // If it has gone, the next word does not come.
+	_ = p.say(settle(ctx, n, turnPatience, names...)) // If the predecessor has gone, the next read fails.
 }
 
 // settle waits until the block devices that have been taken over are back: all, or only those of some resources.

@@ -43,10 +43,10 @@ Under systemd, "systemctl reload urbd" does the same.
 Options:
 `
 
-// order is what "urbd upgrade" asks of the daemon.
+// upgradeRequest is what "urbd upgrade" sends to the daemon.
 type order struct {
 	Program  string
-	Dev, Ino uint64 // of the program, since the daemon may see other mounts
+	Dev, Ino uint64 // They identify the program's file, because the daemon may see other mounts.
 	Force    bool   `json:",omitempty"` // It overrides the refusals for connections, votes, hung disks and slow writes.
 }
 
@@ -56,7 +56,7 @@ type answer struct {
 	Err   string `json:",omitempty"`
 }
 
-// upgrade is the command.
+// upgrade is the command "urbd upgrade".
 func upgrade(args []string, out, errs io.Writer) error {
 	var o options
 	f := flag.NewFlagSet("urbd upgrade", flag.ContinueOnError)
@@ -95,7 +95,7 @@ func upgrade(args []string, out, errs io.Writer) error {
 	return nil
 }
 
-// ask sends the order to the daemon and waits for its answer.
+// ask sends the request to the daemon and waits for its answer.
 func ask(runDir, program string, force bool) (a answer, err error) {
 	st, err := statProgram(program)
 	if err != nil {
@@ -138,30 +138,30 @@ type served interface {
 	CheckSlowWrites() error
 }
 
-// door is where the daemon hears of upgrades: a socket for root.
+// upgradeServer accepts the requests of "urbd upgrade" on a socket that only root may use.
 type door struct {
 	d      *daemon
 	listen *net.UnixListener
-	stop   func() // ends the term
+	stop   func() // It ends the daemon's term.
 	node   served
 
-	one  sync.Mutex // upgrade at a time
+	one  sync.Mutex // It allows one upgrade at a time.
 	mu   sync.Mutex
 	shut bool
 	heir *successor
 }
 
-// openDoor listens, in the place of a daemon before us.
+// listenForUpgrades listens, and replaces the socket of a previous daemon.
 func openDoor(d *daemon, stop func(), n served) (*door, error) {
 	x := &door{d: d, stop: stop, node: n}
 	path := doorPath(d.o.runDir)
-	_ = os.Remove(path) // if it cannot, the next line says so
+	_ = os.Remove(path) // If this fails, the next line says so.
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
 	if err != nil {
 		return x, fmt.Errorf("upgrade socket: %w", err)
 	}
 	l.SetUnlinkOnClose(true)
-	if err := os.Chmod(path, 0o600); err != nil { // who gets in before is asked who he is
+	if err := os.Chmod(path, 0o600); err != nil { // A client that connects before this still has its rights checked.
 		return x, errors.Join(err, l.Close())
 	}
 	x.listen = l
@@ -173,18 +173,18 @@ func (x *door) run() {
 	for {
 		c, err := x.listen.AcceptUnix()
 		if err != nil {
-			return // closed
+			return // The listener was closed.
 		}
 		go x.visitor(c)
 	}
 }
 
-// visitor is one order and its answer.
+// serveClient reads one request and answers it.
 func (x *door) visitor(c *net.UnixConn) {
 	defer c.Close()
 	o, err := receiveOrder(c)
 	if err != nil {
-		_ = jsonform.Write(c, answer{Err: err.Error()}) // who asked may have gone
+		_ = jsonform.Write(c, answer{Err: err.Error()}) // The client may have gone.
 		return
 	}
 	told := make(chan struct{})
@@ -193,11 +193,11 @@ func (x *door) visitor(c *net.UnixConn) {
 	if a.Err != "" {
 		x.d.log.Error().EmbedObject(logbook.Note).Str("program", o.Program).Str("why", a.Err).Msg("no upgrade")
 	}
-	_ = jsonform.Write(c, a) // who asked may have gone
+	_ = jsonform.Write(c, a) // The client may have gone.
 }
 
-// obey starts a successor and, when it is ready, ends our term. told is closed when
-// who asked has the answer.
+// runUpgrade starts a successor, and ends the daemon's term when that is ready. told is closed when the client has been
+// answered.
 func (x *door) obey(o *order, told <-chan struct{}) answer {
 	if !x.one.TryLock() {
 		return answer{Err: "another upgrade is under way"}
@@ -219,7 +219,7 @@ func (x *door) obey(o *order, told <-chan struct{}) answer {
 		return answer{Err: fmt.Sprintf("not upgraded, urbd %s serves on: %v", version, err)}
 	}
 	if err := x.keepsConnections(o); err != nil {
-		_ = s.end() // it fails as it was killed
+		_ = s.end() // The error only says that the process was killed.
 		return answer{Err: fmt.Sprintf("not upgraded, urbd %s serves on: %v", version, err)}
 	}
 	verdict := make(chan answer, 1)
@@ -264,7 +264,7 @@ func (x *door) bequeath(s *successor) bool {
 	return !x.shut
 }
 
-// close lets nobody in any more and returns the heir, if there is one.
+// close stops accepting upgrades. It returns the successor that is ready, or nil.
 func (x *door) close() *successor {
 	x.mu.Lock()
 	defer x.mu.Unlock()

@@ -12,13 +12,13 @@ import (
 	"github.com/urbd/urbd/internal/jsonform"
 )
 
-// This file carries the order of "urbd upgrade" to the daemon, together with the sender's rights.
+// This file carries the request of "urbd upgrade" to the daemon, together with a proof of the sender's rights.
 
-// orderPatience is how long the daemon waits for the order of a process that has connected.
+// requestTimeout is how long the daemon waits for the request of a process that has connected.
 const orderPatience = 30 * time.Second
 
-// sendOrder sends an order with the proof that this process has CAP_NET_ADMIN. Without that
-// capability it sends the order alone, and the daemon says why it refuses.
+// sendUpgradeRequest sends a request with the proof that this process has CAP_NET_ADMIN. Without that capability it
+// sends the request alone, and the daemon says why it refuses.
 func sendOrder(c *net.UnixConn, o order) error {
 	text, err := jsonform.Marshal(o)
 	if err != nil {
@@ -33,13 +33,13 @@ func sendOrder(c *net.UnixConn, o order) error {
 	return err
 }
 
-// receiveOrder returns the order of a sender who may give it.
+// receiveUpgradeRequest reads a request, and refuses it unless the sender is root with CAP_NET_ADMIN.
 func receiveOrder(c *net.UnixConn) (o order, err error) {
 	if err := c.SetReadDeadline(time.Now().Add(orderPatience)); err != nil {
 		return o, err
 	}
 	text, rights := make([]byte, 32<<10), make([]byte, unix.CmsgSpace(4))
-	n, rn, _, _, err := c.ReadMsgUnix(text, rights) // An order is written in one piece.
+	n, rn, _, _, err := c.ReadMsgUnix(text, rights) // A request is written in one piece.
 	if err != nil {
 		return o, err
 	}
@@ -52,7 +52,7 @@ func receiveOrder(c *net.UnixConn) (o order, err error) {
 	if err := raw.Control(func(fd uintptr) { who, refused = netlink.UnixPeer(int(fd)) }); err != nil {
 		return o, err
 	}
-	if proof := handedFile(rights[:rn]); proof != nil { // A sender that cannot make one is judged by its process.
+	if proof := handedFile(rights[:rn]); proof != nil { // Without a proof, the capabilities of the sender's process count.
 		defer proof.Close()
 		if who.UID == 0 {
 			refused = netlink.CheckProof(proof)

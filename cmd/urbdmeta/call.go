@@ -29,7 +29,7 @@ type call struct {
 	cmd       *command
 	args      []string // of the command
 	dev       *device
-	changes   bool // the command does
+	changes   bool // The command changes the meta data.
 }
 
 // command is one command of the tool.
@@ -254,8 +254,8 @@ func placementOf(s string) (md.Placement, error) {
 	return md.Placement(n), nil
 }
 
-// open opens the device that carries the meta data, exclusively. What only reads
-// may go on without, if the user says so.
+// open opens the device that carries the meta data, exclusively. A command that only reads may go on without the
+// exclusive open, if the user says so.
 func (c *call) open(cmd *command) error {
 	if cmd.changes && c.inUse() {
 		return fail(exitUsage, refusal.Because("Device '%d' is configured!", c.minor).Then("%s", c.adviseDown()))

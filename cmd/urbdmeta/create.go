@@ -15,9 +15,8 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// createMD makes fresh meta data. What is there is asked about first: meta data
-// of the same version are overwritten, those of the other converted, and a file
-// system that reaches into their place is never cut off.
+// createMD makes fresh meta data, and first asks about what is on the device. It overwrites meta data of the same
+// version, and converts those of the other version. It never cuts off a file system that reaches into their place.
 func (c *call) createMD() error {
 	sb, err := c.fresh()
 	if err != nil {
@@ -208,8 +207,7 @@ func placementName(p md.Placement) string {
 	return "fixed-size external"
 }
 
-// replace asks what to do with the meta data that are there. done: they were
-// converted.
+// replace asks what to do with the existing meta data. done says that they were converted.
 func (c *call) replace(old *mdfile.File) (done bool, err error) {
 	if c.isInternal() {
 		fmt.Fprintf(c.stderr, "You want me to create a %v style %s meta data block.\n", c.version, placementName(c.placement))

@@ -45,8 +45,8 @@ func (c *call) checkData(sb md.Superblock, l md.Layout) error {
 	return nil
 }
 
-// checkUse compares what the data need with what the meta data leave: internal
-// ones the space before them, others nothing.
+// checkUse compares the size of the data that were found with the room that the meta data leave. Internal meta data
+// leave the space before them, and external ones leave nothing.
 func (c *call) checkUse(found signature.Signature, sb md.Superblock, l md.Layout) error {
 	left := l.MaxData.Bytes()
 	switch {

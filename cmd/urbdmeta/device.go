@@ -119,7 +119,7 @@ type dryRun struct{ mdfile.Device }
 func (dryRun) WriteAt(p []byte, _ int64) (int, error) { return len(p), nil }
 func (dryRun) Sync() error                            { return nil }
 
-// largeBitmap is how much has to be written for somebody to wonder whether it goes on.
+// largeBitmap is the size from which writing a bitmap shows its progress.
 const largeBitmap = 16 << 20
 
 // progress shows a person how much of a large bitmap is written.

@@ -11,8 +11,8 @@ import (
 	"github.com/urbd/urbd/replication/md/mdfile"
 )
 
-// note writes down where the meta data are, so that they can be found when the
-// device has grown. They are as good without it: an error is only reported.
+// note records where the meta data are, so that they can be found when the device has grown. The meta data work without
+// the note, so an error is only printed.
 func (c *call) note(f *mdfile.File) {
 	n, ok := lastknown.Of(f, c.device)
 	if !ok || !c.notes() || c.opt.dryRun {
@@ -26,8 +26,8 @@ func (c *call) note(f *mdfile.File) {
 	}
 }
 
-// notes tells whether sizes are noted: of a device without a minor only in a folder that
-// was named, since all such devices have one note.
+// notes reports whether the device's size is recorded. All devices without a minor share one note, so theirs is
+// recorded only in a folder that the user has named.
 func (c *call) notes() bool { return c.minor >= 0 || c.opt.varLib != "" }
 
 // find opens the meta data of any version: those at their place, or those that
@@ -44,7 +44,7 @@ func (c *call) find() (*mdfile.File, error) {
 	return n.Find(c.place(), c.device, err)
 }
 
-// sure is find for a command that has to know whose meta data they are.
+// findOwn is find for a command that has to be certain that the meta data belong to this device.
 func (c *call) sure() (*mdfile.File, error) {
 	f, err := c.find()
 	other, isOther := errors.AsType[*lastknown.UUIDError](err)

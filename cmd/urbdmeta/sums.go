@@ -38,7 +38,7 @@ type formerUse struct {
 	hasDeclined bool
 }
 
-// formerUseOf asks the old meta data. If old is nil, a label of checksums may have outlasted them.
+// formerUseOf reads the former use from the old meta data. If old is nil, a label of checksums may have outlasted them.
 func formerUseOf(old *mdfile.File, place mdfile.Place, fresh md.Superblock) (formerUse, error) {
 	if old == nil {
 		l, err := fresh.CheckPlace(place.Placement, place.Capacity)
@@ -55,9 +55,9 @@ func formerUseOf(old *mdfile.File, place mdfile.Place, fresh md.Superblock) (for
 	return was, nil
 }
 
-// createWithSumsIfDue writes fresh meta data in the place of old, which may be nil. Data that the disk seems to hold keep
-// all their room, so it may have to go without checksums. The stored checksums never stay, because create-md is also the
-// way on after a disk was written directly.
+// createWithChecksumsIfDue writes fresh meta data in the place of old, which may be nil. Data that the disk seems to
+// hold keep all their room, so the disk may have to go without checksums. The stored checksums never stay, because
+// create-md is also the way on after a disk was written directly.
 func (c *call) createWithSumsIfDue(place mdfile.Place, sb md.Superblock, old *mdfile.File) (*mdfile.File, error) {
 	if !c.canHaveSums() {
 		return mdfile.Create(place, sb)

@@ -79,7 +79,7 @@ func (c *command) adviceOnExcess(word string) string {
 	return "Leave them out. A value of an option follows its '=', as in --name=value."
 }
 
-// compat8: new-resource without a node id, as in the days of drbd 8.
+// compat8 reports whether the call is new-resource without a node id, as in DRBD 8.
 func (c *call) compat8() bool {
 	if c.name != "new-resource" || len(c.args) != 1 {
 		return false

@@ -15,7 +15,7 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// change sends the request of a command and prints what the daemon thinks of it.
+// change sends the request of a command and prints the daemon's answer.
 func change(t *tool, c *call) int {
 	t.warnOfIdleOptions(c)
 	reply, err := t.request(c)
@@ -38,7 +38,8 @@ func (t *tool) warnOfIdleOptions(c *call) {
 	}
 }
 
-// verify begins one, and says on a terminal how to see its progress: it goes on by itself.
+// verify starts a verify. On a terminal it says how to follow the progress, because the verify goes on in the
+// background.
 func verify(t *tool, c *call) int {
 	code := change(t, c)
 	if code == exitOK && terminal.Is(t.err) {
@@ -168,7 +169,7 @@ func (t *tool) refusalLines(c *call, code genl.RetCode, info *genl.CfgReply) []s
 	return lines
 }
 
-// news is what lines say beyond the text of the code.
+// news returns what the lines say beyond the text of the code.
 func news(code genl.RetCode, lines []string) (out []string) {
 	said, _, _ := strings.Cut(code.Text(), "\n")
 	for _, line := range lines {

@@ -76,8 +76,8 @@ func (g *groups) print(action, object string) {
 	g.line("%s", strings.Join(append([]string{action, object}, g.words...), " "))
 }
 
-// delta prints how a resource became what it is: old is nil for a new one, which
-// gets the action isNew, next is nil for one that is gone.
+// delta prints how a resource has changed. old is nil for a new resource, which gets the action isNew. next is nil for
+// a resource that is gone.
 func (p *eventPrinter) delta(isNew string, old, next *control.Resource) {
 	p.change(isNew, old, next, false)
 }

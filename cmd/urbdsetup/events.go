@@ -144,7 +144,7 @@ func (e *events) printSince(old model) error {
 	return e.out.Flush()
 }
 
-// reload is that of the stream, begun anew after an interrupt that was meant for the wait before.
+// reload calls the stream's reload, and repeats it after an interrupt that was meant for the preceding wait.
 func (e *events) reload() (old model, err error) {
 	old = e.model
 	for {
@@ -241,8 +241,8 @@ func (e *events) endWait() {
 	e.idle = false
 }
 
-// askAgain has the state read once more. It does not interrupt a reading: the daemon would go on
-// with each, and one that is slower than the polls would never be heard.
+// askAgain has the state read once more. It does not interrupt a dump that is under way. The daemon would still finish
+// each dump, and a daemon that is slower than the polls would never be heard.
 func (e *events) askAgain() {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -18,10 +18,10 @@ import (
 
 const (
 	backPatience = 5 * time.Second       // for the next daemon's roles and quorum
-	heirPause    = 50 * time.Millisecond // nothing tells that a port was bound
+	heirPause    = 50 * time.Millisecond // no event tells that the admin port was bound
 )
 
-// heirPatience returns how long events2 waits for the next daemon.
+// successorTimeout returns how long events2 waits for the next daemon.
 func heirPatience() (time.Duration, error) {
 	const name = "URBD_EVENTS_PATIENCE"
 	seconds, err := strconv.ParseUint(cmp.Or(os.Getenv(name), "60"), 10, 32)
@@ -51,8 +51,8 @@ func (e *events) waitLimit() time.Duration {
 	return 4 * heirPause
 }
 
-// lookForHeir is called while no events come after a daemon's end. The next daemon sends none if it
-// has no resources, and we hear none if it is in another network namespace than the last.
+// pollSuccessor is called while no events come after a daemon's end. The next daemon sends none if it has no resources,
+// and we hear none if it is in another network namespace than the last.
 func (e *events) lookForHeir() error {
 	switch {
 	case e.heirSeen:
@@ -115,7 +115,7 @@ func (e *events) reloadFromHeir() error {
 	return e.printSince(old)
 }
 
-// awaitHeir loads the state of the next daemon, once that is back where old was or has had its time.
+// awaitSuccessor loads the state of the next daemon, once that has restored the state old, or a timeout has passed.
 func (e *events) awaitHeir(old model) error {
 	if e.patience == 0 {
 		return netlink.ErrGone

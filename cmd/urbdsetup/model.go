@@ -8,8 +8,8 @@ import (
 	"github.com/urbd/urbd/control/genl"
 )
 
-// model is the tree as events tell it. In every list the newest object is first,
-// which is the order in which events2 prints them.
+// model is the tree of objects that the events describe. In every list the newest object is first, which is the order
+// in which events2 prints them.
 type model struct {
 	resources []*control.Resource
 }

@@ -36,8 +36,8 @@ func procDRBD(t *tool, _ *call) int {
 	return exitOK
 }
 
-// procDevice prints the two lines of a minor. 8.4 knows one peer: of several it is the one
-// that has most need of somebody.
+// procDevice prints the two lines of a minor. DRBD 8.4 knows only one peer, so of several peers it shows the one that
+// most needs attention.
 func procDevice(out io.Writer, r *control.Resource, d *control.Device) {
 	var none control.Connection
 	c, pd := &none, &control.PeerDevice{Info: genl.PeerDeviceInfo{ReplState: genl.Off, DiskState: genl.DUnknown}}

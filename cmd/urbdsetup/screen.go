@@ -13,8 +13,8 @@ import (
 	"github.com/urbd/urbd/internal/health"
 )
 
-// screen lays out the state of resources for a terminal of that size. What needs somebody
-// comes first, and what does not fit is counted.
+// screen lays out the state of resources for a terminal of a given size. Resources that need attention come first, and
+// those that do not fit are counted.
 type screen struct {
 	paint         painter
 	width, height int

@@ -11,7 +11,7 @@ import (
 	"github.com/urbd/urbd/internal/cli/terminal"
 )
 
-// status prints what people look at first.
+// status prints the state of resources, as text or as JSON.
 func status(t *tool, c *call) int {
 	if c.has("watch") {
 		return watch(t, c)
@@ -216,7 +216,8 @@ func (p *statusPrinter) peerDisk(indent int, d *control.Device, pd *control.Peer
 	}
 }
 
-// lackOfRecord begins the sentence that says why a volume with the given promise has no record.
+// lackOfRecord begins the sentence that says why a volume has no record. promise is the value of that field in the
+// status.
 func lackOfRecord(promise string) string {
 	if promise == "none" {
 		return "why: The rule of a pair applies, because "

@@ -11,9 +11,8 @@ import (
 	"github.com/urbd/urbd/control/genl"
 )
 
-// statusJSON prints what encoding/json could too, if nobody compared bytes: the
-// order of keys, "} ]" on one line, and a blank behind connection-state are part
-// of the format.
+// statusJSON writes the JSON by hand, so that it equals drbdsetup's byte for byte. The order of keys, "} ]" on one
+// line, and a blank behind connection-state are part of the format.
 func statusJSON(w io.Writer, tree []control.Resource) {
 	fmt.Fprintln(w, "[")
 	for i := range tree {

@@ -54,7 +54,7 @@ func visible(word string) int {
 	return len(word)
 }
 
-// painter colours states as drbdsetup does: those here in bold, those of peers not.
+// painter colours states as drbdsetup does: those of this node in bold, and those of peers not.
 type painter bool
 
 func newPainter(out io.Writer, c *call) (painter, error) {

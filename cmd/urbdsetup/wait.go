@@ -138,8 +138,8 @@ func (w *waiter) run() int {
 	}
 }
 
-// look counts the peer devices that are still waited for and those whose time has
-// run out, and says when the next one's does (0: never).
+// countWaiting counts the peer devices that are still waited for and those whose timeout has expired. next is the time
+// until the next timeout, or 0 if there is none.
 func (w *waiter) look() (open, expired int, next time.Duration) {
 	r := w.model.find(w.filter)
 	if r == nil {
@@ -187,7 +187,7 @@ func (w *waiter) inScope(c *control.Connection, pd *control.PeerDevice) bool {
 		(id.Volume == genl.NoVolume || id.Volume == pd.Volume)
 }
 
-// givenUp: a connection that is StandAlone or about to be will not come by itself.
+// givenUp reports whether a connection is StandAlone or about to be, and so will not come back by itself.
 func (w *waiter) givenUp(r *control.Resource, c *control.Connection) bool {
 	if c.Info.State > genl.Disconnecting {
 		return false

@@ -19,7 +19,7 @@ import (
 // watchInterval is how often the screen is drawn.
 const watchInterval = time.Second
 
-// watch shows the state on one screen until somebody has seen enough.
+// watch shows the state on one screen until the user quits.
 func watch(t *tool, c *call) int {
 	if !terminal.Is(t.out) {
 		return t.refuse(exitUsage, refusal.Because("%s: --watch needs a terminal. Programs follow changes with 'events2'", t.name).
@@ -71,7 +71,8 @@ func (t *tool) draw(paint painter, name string) {
 	fmt.Fprint(t.out, "\x1b[H"+strings.Join(lines, "\x1b[K\n")+"\x1b[K\x1b[J")
 }
 
-// seen is the state of a resource, or of all. A daemon that was replaced is found again.
+// loadState returns the state of a resource, or of all. It dials anew each time, and so finds a daemon that was
+// replaced.
 func seen(name string) (all []control.Resource, err error) {
 	loaded, err := client.Examine(name)
 	if err != nil {
@@ -84,7 +85,7 @@ func seen(name string) (all []control.Resource, err error) {
 	return all, nil
 }
 
-// quiet hands over keys as they are pressed, and keeps them off the screen until restore.
+// rawKeys passes on keys as they are pressed, and keeps them off the screen until restore is called.
 func quiet(in any, keys chan<- byte) (restore func()) {
 	f, ok := in.(*os.File)
 	if !ok {

@@ -84,7 +84,7 @@ func commit(draft *renameio.PendingFile, path string) error {
 	return SyncDir(filepath.Dir(path))
 }
 
-// named has an error name the file in place of its draft. The draft is gone, and its random name would make each
+// named makes an error name the file instead of its draft. The draft is gone, and its random name would make each
 // repetition of one failure look like a new one.
 func named(path string, err error) error {
 	if e, ok := errors.AsType[*fs.PathError](err); ok {

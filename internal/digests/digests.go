@@ -3,8 +3,8 @@ package digests
 
 import "slices"
 
-// builds are what the names of the kernel's drivers have after that of the algorithm:
-// instructions, processors, or nothing special. "sha512-256" is another algorithm.
+// builds are the suffixes by which the kernel's crypto drivers name an implementation of an algorithm. Other suffixes
+// belong to the algorithm's name, as in "sha512-256".
 var builds = []string{"generic", "lib", "asm", "x86", "intel", "pclmul", "ssse3", "avx", "avx2", "ni",
 	"arm", "arm64", "arm-ce", "arm64-ce", "arm-neon", "arm64-neon", "ce", "neon",
 	"s390", "vx", "powerpc", "ppc", "ppc-spe", "vpmsum", "sparc", "sparc64", "octeon", "mips", "riscv", "loongarch",

@@ -8,20 +8,21 @@ import (
 	"github.com/urbd/urbd/internal/stored"
 )
 
-// ClosePatience is how long the end of a resource waits for a last write.
+// CloseTimeout is how long a resource that goes down waits for the last write of the file.
 const ClosePatience = time.Second
 
 // retryPeriod is the time from a failed write to the step that repeats it.
 const retryPeriod = 5 * time.Second
 
-// file is the file of a record. Its file system may hang, so only goroutines touch it that nobody has to wait for.
+// file is the file of a record. Its file system may hang, so all I/O on it runs on goroutines that nobody has to wait
+// for.
 type file struct {
 	mu      sync.Mutex
-	next    func()        // The write that waits.
+	next    func()        // The write that is queued.
 	writing chan struct{} // It is closed when the writer ends, and nil while there is none.
-	retry   *time.Timer   // It wakes the keeper. It is nil unless the last write has failed, and its value matters.
+	retry   *time.Timer   // It wakes the manager. It is nil unless the last write has failed, and its value matters.
 
-	text []byte // It belongs to read, and then to the writer.
+	text []byte // The content of the file. It belongs to read at first, and then to the writer.
 }
 
 func (k *Keeper[Note, Has]) read(into any) error {
@@ -33,9 +34,9 @@ func (k *Keeper[Note, Has]) read(into any) error {
 	})
 }
 
-// Store has a value written, and must not be called before Load has read the file. The channel gets the outcome, unless a
-// later value overtakes this one before its write has begun. If the value matters, the log tells of a failure, and a step
-// follows it after a while, so that the owner can store the record again.
+// Store queues a write of a value. It must not be called before Load has read the file. The channel gets the outcome,
+// unless a later value replaces this one before its write has begun. If the value matters, a failure is logged and a
+// step follows after a while, so that the owner can store the record again.
 func (k *Keeper[Note, Has]) Store(value any, matters bool) <-chan error {
 	text, err := stored.Kind{}.Encode(value)
 	if err != nil {
@@ -107,7 +108,7 @@ func (k *Keeper[Note, Has]) write(text []byte) error {
 	return err
 }
 
-// Close waits a moment for the last write, so that the next keeper of the resource finds it.
+// Close waits a moment for the last write, so that the resource's next manager finds it.
 func (k *Keeper[Note, Has]) Close() {
 	k.file.mu.Lock()
 	writing := k.file.writing

@@ -1,8 +1,9 @@
-// Package gossip keeps a small record that all nodes of a resource share, such as that of its scrubs. Each node tells the
-// record to its peers in notes, and stores it in a file.
+// Package gossip replicates a small record that all nodes of a resource share, such as the record of its scrubs. Each
+// node sends the record to its peers in notes (P_NOTE), and stores it in a file.
 //
-// The feature that owns a record says which of two versions counts, and what a peer lacks. A Keeper does the rest: it takes
-// the steps, greets each new connection, remembers what each peer has been told, and reads and writes the file.
+// The feature that owns a record decides which of two versions wins, and what a peer lacks. A Manager does the rest: it
+// runs the owner's steps, greets each new connection, remembers what each peer has been sent, and reads and writes the
+// file.
 package gossip
 
 import (
@@ -15,10 +16,11 @@ import (
 	"github.com/urbd/urbd/internal/stored"
 )
 
-// Stamps name the meta data of a node's disks, by volume. A file has them, because a record belongs to the data.
+// Stamps has the device UUIDs of a node's disks, by volume. The file stores them, because a record is valid only for
+// the data on those disks.
 type Stamps map[uint32]uint64
 
-// Overlap reports whether both name one same disk.
+// Overlap reports whether the two have a disk in common.
 func (s Stamps) Overlap(other Stamps) bool {
 	for volume, stamp := range s {
 		if theirs, has := other[volume]; has && theirs == stamp {
@@ -28,13 +30,13 @@ func (s Stamps) Overlap(other Stamps) bool {
 	return false
 }
 
-// Record is what the owner of a record gives to its Keeper. Note is the type of its notes.
+// Record is what the owner of a record gives to its Manager. Note is the type of its notes.
 type Record[Note any] struct {
 	Name string // It stands in the log, as in "the record of the scrubs".
 	Home *kept.Home
 	Row  *kept.Row
 	Log  zerolog.Logger
-	Lock sync.Locker // It guards the record, and with it what the Keeper knows of the peers.
+	Lock sync.Locker // It guards the record, and also what the Manager knows of the peers.
 	Send func(ctx context.Context, peer uint8, n Note) error
 	// Load is called once, on a goroutine of its own, unless the daemon stores nothing. read decodes the file.
 	Load func(read func(into any) error)
@@ -42,7 +44,8 @@ type Record[Note any] struct {
 	Step func(ctx context.Context)
 }
 
-// A Keeper keeps one record on one node. Has is the type of what a peer is known to have, whose zero value is nothing.
+// A Manager replicates and stores one record on one node. Has describes what a peer is known to have, and its zero
+// value stands for nothing.
 type Keeper[Note, Has any] struct {
 	ReadBytes func(path string) ([]byte, error) // A test may replace it before Run.
 
@@ -53,7 +56,7 @@ type Keeper[Note, Has any] struct {
 	file   file
 }
 
-// New returns a keeper that does nothing until Run is called.
+// New returns a Manager that does nothing until Run is called.
 func New[Note, Has any](r Record[Note]) *Keeper[Note, Has] {
 	return &Keeper[Note, Has]{ReadBytes: stored.Kind{}.ReadBytes, record: r, due: make(chan struct{}, 1), loaded: make(chan struct{}), peers: map[uint8]*Has{}}
 }
@@ -102,8 +105,9 @@ func (k *Keeper[Note, Has]) Run(ctx context.Context) {
 	}
 }
 
-// Heard is called for each note of a peer, with the lock. A hello says that the peer has just met this node, and wants to
-// be told everything. Heard returns what the peer is known to have, or nil if it has yet to be greeted.
+// Heard is called with the lock held for each note of a peer. A hello says that the peer has just connected to this
+// node, and wants the whole record. Heard returns what the peer is known to have, or nil if the peer has not been
+// greeted yet.
 func (k *Keeper[Note, Has]) Heard(peer uint8, isHello bool) *Has {
 	if k.peers[peer] != nil && isHello {
 		k.peers[peer] = new(Has)
@@ -111,8 +115,8 @@ func (k *Keeper[Note, Has]) Heard(peer uint8, isHello bool) *Has {
 	return k.peers[peer]
 }
 
-// Tell sends a peer the notes that lacks returns. lacks runs with the lock, and adds those notes to has. If isHello is
-// true, its first note has to be a hello.
+// Tell sends a peer the notes that lacks returns. lacks runs with the lock held, and adds those notes to has. If
+// isHello is true, its first note has to be a hello.
 func (k *Keeper[Note, Has]) Tell(ctx context.Context, peer uint8, lacks func(has *Has, isHello bool) []Note) {
 	k.record.Lock.Lock()
 	isHello := k.peers[peer] == nil

@@ -11,7 +11,7 @@ import (
 	"github.com/urbd/urbd/internal/stored"
 )
 
-// This file has the notes of the places that a user has chosen for the data of a resource.
+// This file records where a user has put data of a resource outside urbd's folders: backups, and copies of blocks.
 
 func keyOf(text string) string { return fmt.Sprintf("%.8x", sha256.Sum256([]byte(text))) }
 
@@ -72,7 +72,8 @@ func (roots Roots) BackupFolders(name string) (places []string) {
 // A Copy is a file outside the table into which a command has written blocks of a volume, such as the image of a split brain.
 type Copy struct {
 	Path string
-	// IsAsMade says that it is still the same file, and that nobody has written to it. Otherwise it is the user's own.
+	// IsAsMade says that the path still has the same file, and that nobody has written to it. Otherwise the file is the
+	// user's own.
 	IsAsMade bool
 }
 
@@ -133,7 +134,7 @@ func CheckCopies(folder string) []error {
 
 // Copies returns the copies of a resource's blocks that are still where they were made.
 func (roots Roots) Copies(name string) (all []Copy) {
-	notes, _ := readCopies(Copies.Path(roots[VarLib], name)) // health tells of the damaged ones.
+	notes, _ := readCopies(Copies.Path(roots[VarLib], name)) // 'urbdadm health' reports the damaged notes.
 	for _, n := range notes {
 		if now, err := describeCopy(n.Path); err == nil {
 			all = append(all, Copy{n.Path, now == n})

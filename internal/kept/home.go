@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 )
 
-// A Home has the name of a resource that is up, and keeps the writes of its files apart from its rename.
+// A Home has the current name of a resource that is up. It serialises the use of the resource's files with its rename.
 type Home struct {
 	roots  Roots
 	name   atomic.Pointer[string]

@@ -67,7 +67,8 @@ func (roots Roots) Rename(from, to string, commit func() error) error {
 	return roots.move(from, to, commit)
 }
 
-// move applies rule 2. The new name has no files.
+// move records the rename, moves the files, and removes the record (the rename intent of the package comment). The new
+// name has no files.
 func (roots Roots) move(from, to string, commit func() error) (err error) {
 	note := Renaming.Path(roots[VarLib], from)
 	if roots[VarLib] != "" {
@@ -80,16 +81,17 @@ func (roots Roots) move(from, to string, commit func() error) (err error) {
 	}
 	if err != nil {
 		if stuck := roots.gather(to, from); stuck != nil {
-			return errors.Join(err, stuck) // The note stays for Settle.
+			return errors.Join(err, stuck) // The record stays for FinishRename.
 		}
 	}
 	if roots[VarLib] != "" {
-		_ = atomicfile.Remove(note) // If it stays, Settle finds nothing left to move.
+		_ = atomicfile.Remove(note) // If it stays, FinishRename finds nothing left to move.
 	}
 	return err
 }
 
-// Settle gives a resource the files of its rename, if that was interrupted. It comes before any of them is read.
+// FinishRename completes an interrupted rename in favour of the resource with this name. It has to be called before any
+// of the resource's files is read.
 func (roots Roots) Settle(name string) error {
 	for _, note := range roots.Find("", func(r *Row) bool { return r == Renaming }) {
 		from := note.Resource
@@ -134,8 +136,9 @@ func (f File) moveTo(name string) error {
 	return atomicfile.SyncParents(f.Path, 1)
 }
 
-// Vacate frees a name for a resource that is new to it (rule 3). If the node knows disks under that name, their resource
-// may only be down, and may yet come up under another name. So all its files are set aside together.
+// Vacate frees a name for a resource that is new to it, so that the resource inherits no file. If the node knows disks
+// under that name, their resource may only be down, and may yet come up under another name. So all its files are set
+// aside together.
 func (roots Roots) Vacate(name string) error {
 	if err := cmp.Or(checkNames(name), roots.Settle(name)); err != nil {
 		return err

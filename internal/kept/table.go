@@ -39,13 +39,13 @@ const (
 var (
 	Votes        = add(Row{Root: VarLib, Pattern: "votes/NAME", AtRename: Follows, AtEnd: Removed})
 	Vote         = add(Row{Root: VarLib, Pattern: "votes/NAME/NODE.VOLUME", AtEnd: Removed})
-	_            = add(Row{Root: VarLib, Pattern: "votes/NAME/NODE.VOLUME.KEY", AtEnd: Removed}) // Sightings, the generation and spares.
+	_            = add(Row{Root: VarLib, Pattern: "votes/NAME/NODE.VOLUME.KEY", AtEnd: Removed}) // High-water marks, the generation and spares.
 	Restore      = add(Row{Root: VarLib, Pattern: "restore/NAME.json", AtRename: Follows, AtEnd: Removed})
 	Verifies     = add(Row{Root: VarLib, Pattern: "verifies/NAME.json", AtRename: Follows, AtEnd: Removed})
 	Scrubs       = add(Row{Root: VarLib, Pattern: "scrub/NAME", AtRename: Follows, AtEnd: Spared})
 	ScrubRecord  = add(Row{Root: VarLib, Pattern: "scrub/NAME/record.json", AtEnd: Removed})
 	DiskFaults   = add(Row{Root: VarLib, Pattern: "scrub/NAME/faults.json", AtEnd: Removed})
-	Resyncs      = add(Row{Root: VarLib, Pattern: "scrub/NAME/resyncs", AtEnd: Removed}) // Nobody has asked for these blocks.
+	Resyncs      = add(Row{Root: VarLib, Pattern: "scrub/NAME/resyncs", AtEnd: Removed}) // Blocks that a resync has saved without being asked to.
 	SplitBrain   = add(Row{Root: VarLib, Pattern: "split-brain/NAME-VOLUME-DATE.blocks", AtRename: Follows, AtEnd: Spared})
 	Copies       = add(Row{Root: VarLib, Pattern: "copies/NAME", AtRename: Follows, AtEnd: Removed})
 	BackupFolder = add(Row{Root: VarLib, Pattern: "backup-folders/KEY.json", AtRename: Follows, AtEnd: Removed}) // See FolderNote.
@@ -58,7 +58,7 @@ var (
 	Disk         = add(Row{Root: VarLib, Pattern: "disks/NAME.NODE.VOLUME", AtRename: Follows, AtEnd: Removed})
 	DiskSize     = add(Row{Root: VarLib, Pattern: "drbd-minor-MINOR.lkbd", AtEnd: Removed})
 	Inventory    = add(Row{Root: VarLib, Pattern: "backup-inventory/NAME.json", AtRename: Follows, AtEnd: Removed})
-	Renaming     = add(Row{Root: VarLib, Pattern: "renames/NAME"}) // It is a link to the new name. See rule 2.
+	Renaming     = add(Row{Root: VarLib, Pattern: "renames/NAME"}) // It is a link to the new name: the rename intent.
 )
 
 // "init --from" leaves these empty files. While one is there, health asks for a repeated backup or for messages, unless the

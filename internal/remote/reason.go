@@ -8,7 +8,7 @@ import (
 	"unicode"
 )
 
-// lastWords keeps the end of what ssh writes to its standard error. The reason of a failure stands there, behind the
+// stderrTail keeps the end of what ssh writes to its standard error. The reason of a failure stands there, behind the
 // host's banner and behind warnings.
 type lastWords struct {
 	next io.Writer // It may be nil.
@@ -30,7 +30,7 @@ func (w *lastWords) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// reason returns the last words as one line without a full stop. w may be nil.
+// reason returns the end of the output as one line without a full stop. w may be nil.
 //
 // OpenSSH ends its own lines with a carriage return, which tells them from a banner. Its very last line may say no more
 // than that the connection is closed, so up to three count. Of other output only the last line counts.

@@ -19,7 +19,7 @@ var (
 	ErrNoUrbdadm = errors.New("urbdadm was not found there: install urbd on every node")
 )
 
-// A Manner says how ssh treats a node that does not let it in at once.
+// A Manner is a set of ssh's options: its timeouts, and whether it may ask for a password.
 type Manner struct{ options []string }
 
 // Lasting is for a connection that is kept for a whole run. ssh may ask for a password, and notices a node that is gone.

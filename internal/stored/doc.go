@@ -16,7 +16,7 @@
 // 0.4 writes no checksum, also when it replaces a file that had one, and such a file opens. Damage does not turn a file
 // into one of those: what is left of the checksum is then an unknown key, or stands behind the end of the value.
 //
-// The engine's notebook is shared memory, and has its own checksums.
+// The engine's request journal is shared memory, and has its own checksums.
 // The files that users write, such as /etc/urbd-nbd.conf, have their own grammars, and use only ReadBytes. Votes and saved
 // blocks have binary formats with their own checksums, and use only Open and Refuse.
 package stored

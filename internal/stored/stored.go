@@ -31,7 +31,7 @@ const LargeLimit = 16 << 20
 
 func (k Kind) limit() int64 { return cmp.Or(k.Limit, 1<<20) }
 
-// An Error says that a file is there, and that nothing may be done on its word.
+// An Error says that a file exists, but is damaged or otherwise must not be used.
 type Error struct {
 	Path string
 	Why  error

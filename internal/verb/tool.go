@@ -26,8 +26,8 @@ type Tool interface {
 	NeedConfig() (Config, int)
 	// Find returns what a word names in the configuration that was loaded, as DRBD's verbs do.
 	Find(word string) (Local, error)
-	// Compare asks the daemon how one resource runs, or "all". The function that it returns holds one of them against the
-	// configuration that was loaded.
+	// Compare asks the daemon how one resource runs, or "all". The function that it returns compares one of them with
+	// the configuration that was loaded.
 	Compare(which string) (func(resource string) *health.Comparison, error)
 	// Remarks returns what is odd about the configuration that was loaded.
 	Remarks() []config.Warning

@@ -43,7 +43,7 @@ func Task(heading string, options []Option) []Option {
 	return options
 }
 
-// JudgedResources is the Usage of a verb that judges some resources, or all. urbdadm refuses arguments that such a
+// CheckedResources is the Usage of a verb that checks some resources, or all. urbdadm refuses arguments that such a
 // verb would ignore, with ExitNotKnown.
 const JudgedResources = "[RESOURCE...]"
 

@@ -18,8 +18,8 @@ import (
 // admin interface reports it as ERR_AUTH_ALG.
 var ErrUnknownAlg = errors.New("no such hash algorithm")
 
-// algorithms are what hmac(…) takes, by name in the Linux crypto API. A CRC is
-// none of them: there as here it cannot be keyed that way.
+// algorithms are the hashes that HMAC can use, by their names in the Linux crypto API. As in the kernel, a CRC is not
+// among them.
 var algorithms = map[string]func() hash.Hash{
 	"md5":      md5.New,
 	"sha1":     sha1.New,

@@ -18,8 +18,7 @@ const (
 	level110 = 110
 )
 
-// What becomes of the connection after an error; every error of a State wraps
-// one of them.
+// Every error of a State wraps one of these, which says what becomes of the connection.
 var (
 	ErrStandAlone = errors.New("not to be tried again") // disconnect, go to StandAlone
 	ErrRetry      = errors.New("to be tried again")     // drop the connection, connect again
@@ -69,7 +68,7 @@ func (s *State) OnChallenge(peer []byte) (response []byte, err error) {
 	case len(peer) > s.maxChallenge():
 		return nil, fmt.Errorf("AuthChallenge payload too big, %d bytes: %w", len(peer), ErrStandAlone)
 	case hmac.Equal(peer[:ChallengeSize], s.challenge[:]):
-		// Whoever mirrors our challenge wants us to answer it ourselves.
+		// A peer that mirrors our challenge wants us to compute its answer.
 		return nil, fmt.Errorf("peer presented the same challenge: %w", ErrStandAlone)
 	}
 	s.answered = true
@@ -102,8 +101,8 @@ func (s *State) OnResponse(response []byte) error {
 // ResponseSize returns the size of a P_AUTH_RESPONSE in bytes, both ways.
 func (s *State) ResponseSize() int { return s.size }
 
-// response answers challenge in the name of node: from level 110 on its id, 32
-// bits big endian, follows the challenge, so that no other node's answer fits.
+// response answers a challenge in the name of a node. From level 110 on, the node's id follows the challenge as 32
+// bits, big endian, so that no other node's answer fits.
 func (p *Params) response(challenge []byte, node uint32) []byte {
 	if p.Version < level110 {
 		return hmacSum(p.Alg, p.Secret, challenge)

@@ -58,8 +58,7 @@ var algorithms = map[string]func() *Digest{
 	"sha3-512": func() *Digest { return &Digest{hash: sha3.New512()} },
 }
 
-// New returns the digest of that name, or an error that wraps ErrUnknown. It may be
-// that of a kernel's driver.
+// New returns the digest with that name, which may be the name of a kernel's driver. Its error wraps ErrUnknown.
 func New(name string) (*Digest, error) {
 	create, ok := algorithms[digests.Algorithm(name)]
 	if !ok {

@@ -45,8 +45,8 @@ func Read(ring, serial int32) ([]byte, error) {
 	return b[:min(n, len(b))], nil
 }
 
-// possess gives the caller the rights of a possessor below the user's keyring and another: a
-// service has neither in its session. What fails here shows when a key is used.
+// possess gives the caller the rights of a possessor below the user's keyring and below ring, because a service has
+// neither in its session. A failure shows when a key is used.
 func possess(ring int32) (end func()) {
 	runtime.LockOSThread()
 	for _, r := range []int{unix.KEY_SPEC_USER_KEYRING, int(ring)} {

@@ -15,7 +15,7 @@ import (
 // ConfigFiles are where tlshd looks for its configuration, in its order.
 var ConfigFiles = []string{"/etc/tlshd.conf", "/etc/tlshd/config"}
 
-// Credentials are who we are and whom we trust. Every node needs both roles.
+// Credentials are this node's certificates and trust stores. Every node needs them both as a client and as a server.
 type Credentials struct{ client, server role }
 
 type role struct {

@@ -11,20 +11,20 @@ import (
 	"github.com/urbd/urbd/transport/usertls"
 )
 
-// Options are what a connection is encrypted by.
+// Options say how a connection is encrypted with certificates.
 type Options struct {
 	Keys    Keys          // for Load
 	Files   []string      // for Load
 	Peer    string        // the name in its certificate
 	Timeout time.Duration // of a handshake
 
-	// Met is told what the handshakes of a connection have shown; nil: nobody is.
+	// OnHandshake gets the certificates that the handshakes of a connection have shown. It may be nil.
 	Met func(*Meeting)
 }
 
-// Secure does the handshake on c, within its deadline, with a peer that has to have that
-// name, and leaves the rest to the kernel. Who has accepted c is the server. After an error
-// c is of no use. It returns the certificates that the peer has shown.
+// Secure does the handshake on c, within its deadline, and hands the keys to the kernel. The peer's certificate has to
+// have the name peer. The side that has accepted c is the server. Secure returns the certificates that the peer has
+// shown. After an error c is of no use.
 func (cr *Credentials) Secure(c *net.TCPConn, peer string, server bool) ([]*x509.Certificate, Ends, error) {
 	k, err := cr.handshake(c, peer, server)
 	if err != nil {
@@ -33,8 +33,8 @@ func (cr *Credentials) Secure(c *net.TCPConn, peer string, server bool) ([]*x509
 	return k.shown, k.ends, k.installOn(c)
 }
 
-// Ends has a value for each end of one handshake (RFC 8446, 7.5). Our Ours is the peer's Theirs, unless somebody stands
-// between us.
+// Ends has a channel binding value for each end of one handshake (RFC 8446, 7.5). Our Ours is the peer's Theirs, unless
+// there is a man in the middle.
 type Ends struct{ Ours, Theirs [32]byte }
 
 func endsOf(s *tls.ConnectionState, server bool) Ends {
@@ -80,7 +80,8 @@ func (cr *Credentials) handshake(c net.Conn, peer string, server bool) (*session
 }
 
 // agree does a handshake of TLS 1.3 in which both ends prove that they have the key of the certificate that they show.
-// The caller has to judge the peer's certificate: the library's check asks no client for its name, and is left out.
+// The caller has to verify the peer's certificate. The library's own verification is switched off, because it does not
+// check the name of a client.
 func agree(c net.Conn, server bool, config *tls.Config) (*session, error) {
 	begin, ours, theirs := tls.Client, "CLIENT_TRAFFIC_SECRET_0", "SERVER_TRAFFIC_SECRET_0"
 	if server {
@@ -88,7 +89,7 @@ func agree(c net.Conn, server bool, config *tls.Config) (*session, error) {
 	}
 	log := secrets{}
 	config.MinVersion, config.KeyLogWriter = tls.VersionTLS13, log
-	config.SessionTicketsDisabled = true // a ticket would be a record that neither kernel has counted
+	config.SessionTicketsDisabled = true // A ticket would be a record that neither kernel has counted.
 	config.InsecureSkipVerify, config.ClientAuth = true, tls.RequireAnyClientCert
 	config.DynamicRecordSizingDisabled = true // usertls counts on one record for each write.
 	conn := begin(&usertls.Carrier{Conn: c}, config)

@@ -9,13 +9,13 @@ import (
 	"time"
 )
 
-// A TLS session outlives its certificates, so a connection that is up says nothing about the next
-// one. This file foresees whether the next handshake with a peer will succeed, and until when.
+// A TLS session outlives its certificates, so a connection that is up says nothing about the next one. This file
+// predicts whether the next handshake with a peer will succeed, and until when.
 
-// A Meeting is what the handshakes of one connection have shown. It does not change afterwards.
+// HandshakeInfo has the certificates that the handshakes of one connection have shown. It does not change afterwards.
 type Meeting struct{ client, server encounter }
 
-// encounter is a Meeting from the view of one of our two roles.
+// roleInfo is the part of a HandshakeInfo for one of our two roles, client or server.
 type encounter struct {
 	peer, own []*x509.Certificate // chains as they are shown, the node's certificate first
 
@@ -24,8 +24,8 @@ type encounter struct {
 	peerTrusted, ownTrusted bool
 }
 
-// Met returns the Meeting in which a peer has shown these chains to us as the client and as the
-// server. One of them is nil where we had the same role on both streams.
+// InfoOf returns the HandshakeInfo for a peer that has shown these chains to us as the client and as the server. One of
+// them is nil where we had the same role on both streams.
 func (cr *Credentials) Met(toClient, toServer []*x509.Certificate) *Meeting {
 	meet := func(r *role, peer, other []*x509.Certificate) encounter {
 		if peer == nil {
@@ -37,9 +37,9 @@ func (cr *Credentials) Met(toClient, toServer []*x509.Certificate) *Meeting {
 	return &Meeting{meet(&cr.client, toClient, toServer), meet(&cr.server, toServer, toClient)}
 }
 
-// Foresee says why a handshake at the given time would fail with the peer of that name, nil if
-// nothing is known against it. It assumes that the peer shows the certificates that it showed at
-// the last meeting, and judges ours as we would. Without a meeting it checks only our certificates.
+// Predict says why a handshake at the given time would fail with the peer of that name. It returns nil if nothing is
+// known against it. It assumes that the peer shows the same certificates as in the last handshake, and verifies ours as
+// we would. If last is nil, it checks only our certificates.
 func (cr *Credentials) Foresee(last *Meeting, peer string, at time.Time) error {
 	if last == nil {
 		last = &Meeting{}
@@ -103,9 +103,9 @@ func knownAs(c *x509.Certificate) []string {
 	return names
 }
 
-// lineage returns a node's certificate and those of the authorities above it, as far as they are
-// in the trust store or were shown. It goes by names and key identifiers and checks no signature.
-// Of an authority that was renewed it takes the certificate that lasts longest.
+// chainOf returns a node's certificate and those of the authorities above it, as far as they are in the trust store or
+// were shown. It goes by names and key identifiers and checks no signature. Of an authority that was renewed it takes
+// the certificate that lasts longest.
 func (r *role) lineage(shown []*x509.Certificate) []*x509.Certificate {
 	line := shown[:1:1]
 	for {
@@ -138,8 +138,8 @@ type Expiry struct {
 	Peers   bool   // it belongs to the chain that the peer has shown, and not to ours
 }
 
-// Expiry returns the first end among our certificates, those that the peer showed at the last
-// meeting, if there was one, and the authorities of both. It is cheap.
+// Expiry returns the earliest expiry among our certificates, those that the peer showed in the last handshake, if there
+// was one, and the authorities of both. It is cheap.
 func (cr *Credentials) Expiry(last *Meeting) (first Expiry) {
 	look := func(r *role, shown []*x509.Certificate, peers bool) {
 		for _, c := range r.lineage(shown) {

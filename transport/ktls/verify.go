@@ -19,7 +19,7 @@ func (r *role) verify(shown []*x509.Certificate, peer string, at time.Time) erro
 
 // trusts is verify without the name.
 func (r *role) trusts(shown []*x509.Certificate, at time.Time) error {
-	// Which node is the server is chance, so a certificate's purpose says nothing.
+	// Either node may be the server, so the extended key usage of a certificate is ignored.
 	o := x509.VerifyOptions{CurrentTime: at, Roots: r.roots, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}
 	for _, c := range shown[1:] {
 		o.Intermediates.AddCert(c)
@@ -36,7 +36,7 @@ func (r *role) trusts(shown []*x509.Certificate, at time.Time) error {
 	return nil
 }
 
-// isRevoked believes the lists as it believes the trust store: they are the administrator's.
+// isRevoked does not verify the revocation lists. Like the trust store, they come from the administrator.
 func (r *role) isRevoked(c *x509.Certificate) bool {
 	listed := func(e x509.RevocationListEntry) bool { return e.SerialNumber.Cmp(c.SerialNumber) == 0 }
 	return slices.ContainsFunc(r.revoked, func(l *x509.RevocationList) bool {

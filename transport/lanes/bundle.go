@@ -34,12 +34,12 @@ type Lane struct {
 	gone    chan struct{}
 	settled atomic.Bool
 
-	bytesLeft uint64 // until its keys are worn out; 0: they are, or there are none
+	bytesLeft uint64 // The bytes that its keys may still protect. It is 0 if they are used up, or if there are none.
 	worn      chan struct{}
 }
 
-// Carried is told of the bytes that the lane has sent or received, from one goroutine. Both ends count the same
-// bytes, so both begin to replace a lane whose keys are worn out.
+// Carried counts bytes that the lane has sent or received. Only one goroutine may call it. Both ends count the same
+// bytes, so both begin to replace a lane whose keys are used up.
 func (l *Lane) Carried(bytes uint64) {
 	if l.bytesLeft == 0 {
 		return
@@ -55,14 +55,14 @@ func (l *Lane) Wanted() bool { return l.wanted.Err() == nil }
 // Settled tells whether the peer, too, will have taken the lane into use by now.
 func (l *Lane) Settled() bool { return l.settled.Load() }
 
-// Options are what a connection with lanes needs more.
+// Options are the additional parameters of a connection with lanes.
 type Options struct {
 	PingInt  time.Duration // after which a lane has to show that it works
 	Changed  func()        // as in Config
 	KeyBytes uint64        // as in Config, if the connection is encrypted
 }
 
-// Config is how a Bundle begins.
+// Config has the first lane of a Bundle, and the means to connect further ones.
 type Config struct {
 	Path           route.Path // of the handshake
 	Sockets        Sockets
@@ -174,7 +174,7 @@ func (b *Bundle) ring() {
 	_, _ = unix.Write(b.Bell, binary.NativeEndian.AppendUint64(nil, 1)) // it is open, and far from full
 }
 
-// Lanes returns the lanes, each at a place that it keeps until Release.
+// Lanes returns the lanes. Each keeps its index until Release.
 func (b *Bundle) Lanes() [Most]*Lane {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -191,7 +191,7 @@ func (b *Bundle) Paths() (paths []route.Path) {
 	return paths
 }
 
-// Release closes the lane at a place, if there is one.
+// Release closes the lane with an index, if there is one.
 func (b *Bundle) Release(place int) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()

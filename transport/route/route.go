@@ -7,8 +7,8 @@ import "net/netip"
 type Path struct {
 	Local, Remote netip.AddrPort
 
-	// Shared: a path to another peer is Alike, so the address that a connection comes
-	// from does not tell whose it is.
+	// Shared says that a path to another peer is Alike, so the address that a connection comes from does not tell whose
+	// it is.
 	Shared bool
 
 	// Namespace is where the sockets of the path are made; nil is the process's own.

@@ -17,20 +17,20 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// With load-balance-paths a connection comes up over one path as ever, but all is sent in
-// chunks. The other paths join it later, with their first packets and no handshake but
-// that of TLS, if the connection is encrypted.
+// With load-balance-paths a connection comes up over one path as usual, but everything is sent in chunks. The other
+// paths join it later. They send their first packets, and do no handshake except that of TLS, if the connection is
+// encrypted.
 
 // firstChunk precedes the first packet of a socket.
 var firstChunk = lanes.Chunk{Bytes: wire.FirstHeaderLen}
 
-// balances tells whether that is wanted, and can be.
+// balances reports whether load-balance-paths is wanted and possible.
 func (p *Params) balances() bool {
 	return p.Balance != nil && p.TLS == nil && !slices.ContainsFunc(p.Paths, func(p route.Path) bool { return p.Shared })
 }
 
-// follow has the attempt go on as the peer does, in chunks or without. So nodes stay connected
-// while the option, or a version that acts on it, comes to one after the other.
+// follow makes the attempt go on as the peer does, in chunks or without. So nodes stay connected while the option, or a
+// version that acts on it, comes to one node after the other.
 func (a *attempt) follow(chunked bool) error {
 	switch {
 	case chunked == a.chunked:
@@ -97,7 +97,7 @@ func (a *attempt) stream() io.ReadWriter {
 	return &a.chunks
 }
 
-// readyLane has TCP notice a silent path about when pings would, which take only one.
+// readyLane makes TCP notice a dead path about as soon as pings would. The pings themselves take only one path.
 func (a *attempt) readyLane() error {
 	if a.chunks.left > 0 {
 		return errors.New("the peer's handshake ends within a chunk")

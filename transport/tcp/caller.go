@@ -120,7 +120,7 @@ func (l *listener) admit(c *net.TCPConn) {
 	}()
 }
 
-// dismiss ends whatever a caller waits for; the lock is held.
+// dismiss cancels whatever a caller waits for. The lock is held.
 func (l *listener) dismiss(k *caller) {
 	k.hangUp()
 	l.callers = slices.DeleteFunc(l.callers, func(o *caller) bool { return o == k })
@@ -161,8 +161,8 @@ func (l *listener) serve(ctx context.Context, k *caller, c *net.TCPConn, p *Para
 	return nil
 }
 
-// called returns who waits for the node that a caller has named. If that is nobody, or the address tells whose the socket
-// is, it dispatches the socket like any other, and returns nil.
+// called returns the waiter for the node that a caller has named. If there is none, or the address tells whose the
+// socket is, it dispatches the socket like any other, and returns nil.
 func (l *listener) called(k *caller, h wire.Header) *waiter {
 	l.all.mu.Lock()
 	defer l.all.mu.Unlock()

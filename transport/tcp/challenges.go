@@ -11,17 +11,16 @@ import (
 
 type challenge = [auth.ChallengeSize]byte
 
-// challenges are those that connections of a Connector wait to have answered.
+// challenges has the authentication challenges that a Connector has sent, and that are not answered yet.
 //
-// A peer that presents one of them does not know the secret: it has another
-// connection of ours find the answer that it owes. Below level 110 an answer names
-// no node, so it would fit wherever the same secret is used.
+// A peer that presents one of them is attempting a reflection attack: it wants another connection of ours to compute
+// the answer that it owes. Below level 110 an answer names no node, so it would fit wherever the same secret is used.
 type challenges struct {
 	mu   sync.Mutex
 	open []challenge
 }
 
-// begin makes one. end forgets it, when nobody can answer it any more.
+// begin makes a challenge. The caller calls end when nobody can answer it any more.
 func (cs *challenges) begin() (c challenge, end func(), err error) {
 	if _, err := rand.Read(c[:]); err != nil {
 		return c, nil, fmt.Errorf("random bytes: %w", err)
@@ -37,7 +36,7 @@ func (cs *challenges) begin() (c challenge, end func(), err error) {
 	}, nil
 }
 
-// ours tells whether what a peer presents is, or begins with, one of them.
+// ours reports whether the peer's challenge is, or begins with, one of ours.
 func (cs *challenges) ours(presented []byte) bool {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()

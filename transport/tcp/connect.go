@@ -34,9 +34,8 @@ type Connector struct {
 	kernel     kernelTLS
 }
 
-// Dial connects to a peer, which does the same, until both streams are up and
-// the handshake is done. It tries again after every failure, until ctx ends,
-// whose error it returns then, or the peer and we do not fit: a *Refused.
+// Dial connects to a peer, which does the same, until both streams are up and the handshake is done. It retries after
+// every failure. It returns the error of ctx when that ends, and a *Refused if the two nodes do not fit together.
 func (c *Connector) Dial(ctx context.Context, p Params) (*Result, error) {
 	p = p.withDefaults()
 	if err := p.check(); err != nil {
@@ -78,8 +77,7 @@ func (p *Params) trouble(err error) {
 	}
 }
 
-// Retry has those who dial from a local address connect now, not at the end of
-// connect-int.
+// Retry makes all Dials from a local address connect now, and not at the end of connect-int.
 func (c *Connector) Retry(local netip.Addr) { c.listeners.retry(route.Plain(local)) }
 
 // once is one attempt. Mirrors conn_connect.
@@ -108,8 +106,8 @@ func (c *Connector) once(ctx context.Context, p *Params) (*Result, error) {
 	return res, nil
 }
 
-// meet returns the attempt that has got through the handshake: our own, or else that of a caller. With an error it
-// returns our own, which is yet to be closed.
+// meet returns the attempt that has completed the handshake: our own, or else that of a caller. With an error it
+// returns our own attempt, which is yet to be closed.
 func (c *Connector) meet(ctx context.Context, p *Params) (*attempt, *Result, error) {
 	var callers *calls
 	if p.roams() {
@@ -140,13 +138,13 @@ func (a *attempt) run(ctx context.Context) (*Result, error) {
 	}
 	res, err := a.handshake(ctx)
 	if p := a.p; err != nil && err != errMisread {
-		// Somebody else may answer there: he must not keep us from the other paths.
+		// Another program may answer on that path, and must not keep us from the other paths.
 		p.Paths = startingAt(p.Paths, slices.Index(p.Paths, a.path)+1)
 	}
 	return res, err
 }
 
-// attempt is the two sockets on their way.
+// attempt is the state of one attempt to connect the two sockets.
 type attempt struct {
 	p *Params
 	w *waiter
@@ -181,7 +179,7 @@ type attempt struct {
 	chunks  chunks
 }
 
-// begun tells whether there is one of the two.
+// begun reports whether at least one of the two sockets is connected.
 func (a *attempt) begun() bool { return a.data != nil || a.control != nil }
 
 func (a *attempt) close() {
@@ -197,7 +195,7 @@ func drop(slot **net.TCPConn) {
 	}
 }
 
-// sockets is establish, after which nothing more is accepted.
+// sockets calls establish, and then stops accepting.
 func (a *attempt) sockets(ctx context.Context) error {
 	defer drop(&a.early.conn)
 	defer a.w.leave()
@@ -278,12 +276,12 @@ func (a *attempt) connect(ctx context.Context, paths []route.Path) {
 	a.dialed = a.dialed || slot == &a.data
 }
 
-// established tells whether both sockets are there, and still are a while later:
-// the peer may have replaced one that crossed another. Mirrors
-// connection_established, which always waits. We need not where we dialed one and
-// then, without any other between, accepted the other: the peer dialed it when it
-// had taken ours, and keeps it. Nor when the peer begins the handshake, which it
-// does when it is sure.
+// established reports whether both sockets are connected, and still are a while later, because the peer may have
+// replaced a socket that crossed another. Mirrors connection_established, which always waits.
+//
+// The wait is left out in two cases. If we have dialed one socket and then accepted the other with none between, the
+// peer has dialed after it took ours, and keeps both. And a peer that begins the handshake has made sure of its
+// sockets.
 func (a *attempt) established(ctx context.Context) bool {
 	if a.data == nil || a.control == nil {
 		return false
@@ -305,9 +303,9 @@ func (a *attempt) check() bool {
 	return a.data != nil && a.control != nil
 }
 
-// crossedWait is how long to wait for a peer whose connection crossed ours: it is there,
-// and connects at once if its coin says so. Else it waits as long as connect-int for us.
-// After Retry, too: the kernel tells of an address before it has routes for it.
+// crossedWait is how long to wait for a peer whose connection has crossed ours. That peer is up, and connects again at
+// once if its coin toss says so. Otherwise it waits for us for as long as connect-int. The same wait follows Retry,
+// because the kernel announces an address before it has routes for it.
 const crossedWait = 2 * time.Second
 
 // accept waits for one incoming connection, and tells whether to wait for another at once.
@@ -325,7 +323,7 @@ func (a *attempt) accept(ctx, turn context.Context) (again bool) {
 	return a.sort(ctx, s) && a.yields() && ctx.Err() == nil
 }
 
-// patience is how long accept waits: as a rule connect-int, and a seventh more or less.
+// acceptTimeout is how long accept waits. As a rule that is connect-int, with a jitter of a seventh.
 func (a *attempt) patience() time.Duration {
 	d := a.p.ConnectInt
 	switch {
@@ -340,14 +338,15 @@ func (a *attempt) patience() time.Duration {
 	return d - d/7
 }
 
-// addressesDecide is for how many crossings of an attempt the addresses say who waits.
+// addressesDecide is the number of crossings of an attempt for which the addresses decide which node waits.
 const addressesDecide = 3
 
-// yields tells whether it is we who wait for the other after connections crossed.
-// DRBD tosses a coin on each side: nodes that come up together cross again and
-// again, or both wait for as long as connect-int. Addresses settle it between two
-// of ours; a kernel's coin comes up against us in a while. Through a proxy, or
-// where addresses are translated, both may come to the same: then it is a coin.
+// yields reports whether this node waits for the peer after their connections have crossed.
+//
+// DRBD tosses a coin on each side, so nodes that come up together may cross again and again, or both wait for as long
+// as connect-int. Two urbd nodes compare their addresses instead, and a kernel's coin sooner or later gives the other
+// answer. Through a proxy or address translation both nodes may come to the same answer, so after some crossings a coin
+// decides here too.
 func (a *attempt) yields() bool {
 	a.crossings++
 	switch {
@@ -359,9 +358,8 @@ func (a *attempt) yields() bool {
 	return a.path.Local.Compare(a.path.Remote) > 0
 }
 
-// sort puts an accepted connection where its first packet says, and tells
-// whether it crossed another one, or is of no use: then one of us goes on
-// waiting, the other tries again.
+// sort puts an accepted connection into the slot that its first packet names. It reports whether the connection has
+// crossed another one, or is of no use. One node then goes on waiting, and the other dials again.
 func (a *attempt) sort(ctx context.Context, s socket) (crossed bool) {
 	code, err := a.receiveFirst(ctx, s.conn)
 	a.check()

@@ -19,7 +19,7 @@ var (
 	ErrUnknownToPeer  = errors.New("the peer remembers another key for this node")
 )
 
-// Refused is an end for good: the connection goes StandAlone.
+// Refused is a final error: the connection goes StandAlone.
 type Refused struct {
 	Kind error // One of the errors above.
 	Why  string

@@ -34,7 +34,7 @@ func (a *attempt) handshake(ctx context.Context) (*Result, error) {
 		}
 	}
 	theirs, err := a.greet(ctx, nil)
-	if errors.Is(err, unix.EIO) { // an alert: a client is through before the server has judged it
+	if errors.Is(err, unix.EIO) { // That is a TLS alert. A client finishes its handshake before the server has verified it.
 		return nil, fail(ErrTLSHandshake, "TLS handshake: the peer has broken it off, its log says why: %w", err)
 	}
 	if err == nil && a.p.Encryption != nil {
@@ -173,7 +173,7 @@ func (a *attempt) authenticate(ctx context.Context, l wire.Level, alg string) er
 	return nil
 }
 
-// reason is the text of err without what is to follow from it, which its caller says.
+// reason returns the text of err without its consequence, follows, which the caller states itself.
 func reason(err, follows error) string {
 	return strings.TrimSuffix(err.Error(), ": "+follows.Error())
 }

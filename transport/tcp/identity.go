@@ -14,7 +14,8 @@ import (
 // is exported from the TLS handshake of the data stream, so its signature is of no use on another connection. The first
 // key that a peer proves in this way is remembered, and is demanded of that peer from then on.
 
-// Memory is what a node knows of one peer from earlier connections. Its methods do not wait, and any goroutine may call them.
+// KeyStore has the key that a node knows of one peer from earlier connections. Its methods do not wait, and any
+// goroutine may call them.
 type Memory interface {
 	// Known returns the key that the peer has to prove, or nil, or LostKey.
 	Known() ed25519.PublicKey
@@ -67,7 +68,7 @@ func (a *attempt) proof() *wire.Proof {
 	return ours
 }
 
-// recognise judges the peer by its proof, which is nil for a peer that has sent none. It returns the key that the peer has
+// recognise checks the peer's proof, which is nil for a peer that has sent none. It returns the key that the peer has
 // proved, or nil.
 func (a *attempt) recognise(theirs *wire.Proof) (shown ed25519.PublicKey, _ error) {
 	known, ours := a.p.knownKey(), a.proof()
@@ -114,7 +115,8 @@ func (a *attempt) checkBinding(ours, theirs *wire.Proof) error {
 	return nil
 }
 
-// remember ends a handshake that has succeeded. A renewal is no new meeting, and must not undo an administrator's command.
+// remember stores the peer's key after a handshake that has succeeded. A renewal stores nothing, because it must not
+// undo an administrator's command.
 func (a *attempt) remember(shown ed25519.PublicKey) error {
 	if shown != nil && a.p.Memory != nil && !a.p.Renewal && !a.p.Memory.Remember(shown) {
 		return errOtherKey

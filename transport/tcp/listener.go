@@ -27,7 +27,7 @@ type listeners struct {
 	waiters []*waiter // all, also those who can listen nowhere
 }
 
-// listener accepts for all who wait at one local address.
+// listener accepts connections for all Dials that wait at one local address.
 type listener struct {
 	all     *listeners
 	addr    netip.AddrPort
@@ -84,7 +84,7 @@ func (l *listener) run() {
 		switch {
 		case errors.Is(err, net.ErrClosed):
 			return
-		case errors.Is(err, unix.EINVAL): // it rests, or did a moment ago
+		case errors.Is(err, unix.EINVAL): // The listener is paused, or was a moment ago.
 			l.awaitWake()
 		case err != nil: // out of descriptors, say
 			l.log.Warn().EmbedObject(logbook.Finding.Then("Check the daemon's limit on open files.")).Err(err).Msg("accept failed")
@@ -106,7 +106,7 @@ func (l *listener) dispatch(c *net.TCPConn) {
 	l.dispatchByAddress(c)
 }
 
-// dispatchByAddress hands c to the first who waits for its source address; the lock is held.
+// dispatchByAddress hands c to the first waiter for its source address. The lock is held.
 func (l *listener) dispatchByAddress(c *net.TCPConn) {
 	known := false
 	for w, path := range l.expecting(c) {
@@ -134,7 +134,7 @@ func (l *listener) noteStranger(from netip.Addr, why error) {
 	}
 }
 
-// expecting yields who waits for the source address of c, and on which path; the lock is held.
+// expecting yields the waiters for the source address of c, each with its path. The lock is held.
 func (l *listener) expecting(c *net.TCPConn) iter.Seq2[*waiter, route.Path] {
 	came := route.Path{Local: l.addr, Remote: source(c)}
 	return func(yield func(*waiter, route.Path) bool) {

@@ -25,12 +25,12 @@ type Params struct {
 
 	ConnectInt     time.Duration // connect-int: of one connect, and between two of them; default 10 s
 	PingTimeo      time.Duration // ping-timeout; the peer has four of it for each packet of the handshake; default 500 ms
-	SockCheckTimeo time.Duration // sock-check-timeo: before both sockets are looked at again; default PingTimeo
+	SockCheckTimeo time.Duration // sock-check-timeo: the wait before both sockets are checked again; default PingTimeo
 
 	CramAlg   string // cram-hmac-alg, "": only another urbd can prove the secret
 	Secret    string // shared-secret
 	AnySecret bool   // the peer may have another Secret; it does not go with CramAlg
-	// ExcusesSecret lets a peer in that cannot be asked for Secret, because it does not encrypt and there is no CramAlg.
+	// WaivesSecret admits a peer that cannot be asked for Secret, because it does not encrypt and there is no CramAlg.
 	ExcusesSecret bool
 
 	// These three say who the nodes are (identity.go).
@@ -59,9 +59,9 @@ type Params struct {
 
 	Sndbuf, Rcvbuf int // sndbuf-size, rcvbuf-size in bytes, 0: the kernel's choice
 
-	// Trouble is told why the peer is not reached, each time; nil: nobody is.
+	// Trouble is called with the reason each time the peer is not reached. It may be nil.
 	Trouble func(error)
-	// Took is told the path of the Result, before Dial returns it; nil: nobody is.
+	// Took is called with the path of the Result, before Dial returns. It may be nil.
 	Took func(route.Path)
 
 	Rand *rand.Rand // tosses the coins; nil: the process's. For one Dial at a time

@@ -26,8 +26,8 @@ func (a *attempt) headStart() time.Duration {
 	return a.p.PingTimeo / time.Duration(4*len(a.p.Paths))
 }
 
-// reach connects over the first of some paths that answers. The error is that of the
-// last to fail. A connection that comes in meanwhile is kept as a.early, and soon ends it.
+// reach connects over the first of some paths that answers. Its error is that of the last path to fail. A connection
+// that comes in meanwhile is kept as a.early, and soon ends the dialing.
 func (a *attempt) reach(ctx context.Context, paths []route.Path) (socket, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	type outcome struct {
@@ -110,8 +110,8 @@ func (p *Params) dialFrom(ctx context.Context, path route.Path, local netip.Addr
 	return c.(*net.TCPConn), nil
 }
 
-// moveTo makes a path that of the attempt, and tells whether that cost a stream: both go
-// over one path.
+// moveTo makes a path that of the attempt. It reports whether a socket had to be dropped for that, because both streams
+// go over one path.
 func (a *attempt) moveTo(path route.Path) (crossed bool) {
 	if crossed = a.begun() && path != a.path; crossed {
 		a.p.Log.Info().Stringer("from", a.path.Remote).Stringer("to", path.Remote).Msg("the streams came over different paths: going on with the later")

@@ -9,10 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A port that nobody has is anybody's: a program that listens there while a connection is
-// up would keep the peers apart once it is lost. So the port of a connection is kept
-// bound. It does not listen meanwhile: a peer that tries is refused by the kernel, as by
-// DRBD's.
+// Any program may bind a free port. One that listened there while a connection is up would keep the peers apart once
+// that connection is lost. So the port of a connection stays bound. It does not listen meanwhile, so the kernel refuses
+// a peer that dials it, as it does under DRBD.
 
 // KeepFor says at which local addresses an owner has connections, in place of what it said before. The owner is any
 // comparable value. A port stays ours while nobody waits there, as long as some owner keeps it.
@@ -43,7 +42,7 @@ func (c *Connector) KeepFor(owner any, addrs []netip.AddrPort) {
 	}
 }
 
-// rest ends the listening and keeps the port; the listeners' lock is held.
+// pause stops listening, and keeps the port bound. The listeners' lock is held.
 func (l *listener) rest() error {
 	err := l.control(func(fd int) error {
 		// Without SO_REUSEADDR on both no other program can listen at the port.
@@ -55,7 +54,7 @@ func (l *listener) rest() error {
 	return err
 }
 
-// wake has a listener that rests listen again.
+// wake makes a paused listener listen again.
 func (l *listener) wake(p *Params) error {
 	raw, err := l.ln.SyscallConn()
 	if err == nil {
@@ -74,7 +73,7 @@ func (l *listener) wake(p *Params) error {
 	return nil
 }
 
-// awaitWake waits while the listener rests.
+// awaitWake waits while the listener is paused.
 func (l *listener) awaitWake() {
 	l.all.mu.Lock()
 	woken := l.resting

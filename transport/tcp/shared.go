@@ -9,15 +9,15 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// Peers at one address that connect to one port of ours can't be told apart by what DRBD
-// sends: node-ids come later, and on the data stream alone. Over such a shared path
+// Peers at one address that connect to one port of ours cannot be told apart by what DRBD sends, because node-ids come
+// later, and only on the data stream. So over such a shared path
 //
-//   - we accept only who names his node-id in the first packet,
+//   - we accept only a socket that names its node-id in the first packet,
 //   - we name ours, since the peer may have the same trouble,
 //   - we make both streams ourselves, if the peer brings none that we accept.
 //
-// The name stands in the length of the first packet, at which DRBD does not look. It
-// sorts, and proves nothing: the handshake checks node-ids as always.
+// The node-id stands in the length field of the first packet, which DRBD ignores. It only routes the socket, and proves
+// nothing: the handshake checks node-ids as always.
 
 // named is the length of a first packet that names node 0.
 const named = 0x100
@@ -30,12 +30,12 @@ func nameSender(first []byte, node uint8) {
 	binary.BigEndian.PutUint16(first[wire.FirstHeaderLen-2:], named+uint16(node))
 }
 
-// mostUnsorted bounds the connections of a listener whose first packet is waited for:
-// two of each node that there can be.
+// mostUnsorted bounds the connections of a listener whose first packet has not arrived. It allows two for each possible
+// node.
 const mostUnsorted = 2 * wire.MaxNodes
 
-// dispatchByName waits for the first packet of c, which stays unread, and hands c to who
-// waits for the node that it names.
+// dispatchByName waits for the first packet of c, which stays unread, and hands c to the waiter for the node that it
+// names.
 func (l *listener) dispatchByName(c *net.TCPConn, patience time.Duration) {
 	var first [wire.FirstHeaderLen]byte
 	n := peek(context.Background(), c, first[:], patience)

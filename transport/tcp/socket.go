@@ -93,7 +93,7 @@ func peek(ctx context.Context, c *net.TCPConn, b []byte, d time.Duration) (n int
 	if err != nil {
 		return 0
 	}
-	_ = within(ctx, c, d, func() error { // however it ends, the caller looks
+	_ = within(ctx, c, d, func() error { // The caller examines the result however this ends.
 		return raw.Read(func(fd uintptr) bool {
 			if n, _, err = unix.Recvfrom(int(fd), b, unix.MSG_PEEK|unix.MSG_DONTWAIT); err != nil {
 				n = 0

@@ -10,8 +10,7 @@ import (
 	"github.com/urbd/urbd/transport/route"
 )
 
-// waiter is one Dial that a peer may connect to, over any of its paths. What changes in
-// it is under the listeners' lock.
+// waiter is one Dial that a peer may connect to, over any of its paths. The listeners' lock guards its fields.
 type waiter struct {
 	all   *listeners
 	p     Params
@@ -39,8 +38,8 @@ func (ls *listeners) join(p *Params, callers *calls) *waiter {
 	return w
 }
 
-// listen listens wherever it does not yet, and returns the paths where it does. The error
-// is about the others: their address may be gone with its link.
+// listen listens at each local address where the waiter does not listen yet, and returns the paths where it listens.
+// The error is about the other paths, whose address may be gone with its link.
 func (w *waiter) listen() (usable []route.Path, err error) {
 	w.all.mu.Lock()
 	defer w.all.mu.Unlock()
@@ -66,7 +65,7 @@ func (w *waiter) turn(ctx context.Context) (context.Context, context.CancelFunc)
 	return ctx, w.again
 }
 
-// retry ends the turns of all who have a path from a local address.
+// retry ends the turns of all waiters that have a path from a local address.
 func (ls *listeners) retry(local netip.Addr) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -77,7 +76,7 @@ func (ls *listeners) retry(local netip.Addr) {
 	}
 }
 
-// offer gives it a connection, unless too many wait already.
+// offer gives the waiter a connection, unless too many are queued already.
 func (w *waiter) offer(s socket) (taken bool) {
 	select {
 	case w.conns <- s:

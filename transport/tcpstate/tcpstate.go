@@ -1,5 +1,5 @@
-// Package tcpstate asks the kernel how a TCP connection fares. That tells a network that loses packets from a peer that
-// gets them and does not answer.
+// Package tcpstate reads the kernel's statistics of a TCP connection. They tell a network that loses packets from a
+// peer that gets them and does not answer.
 package tcpstate
 
 import (

@@ -91,7 +91,7 @@ const (
 
 	// PHello follows the feature packet, and has a Hello in Packet.Bytes. Only the handshake sees it.
 	PHello Code = 0x7500
-	// PStanding says where a node of a cluster stands, in Packet.Bytes.
+	// PPeerReport has the status report of a node of a cluster, in Packet.Bytes.
 	PStanding Code = 0x7501
 	// PAbsence says that the sender's engine ends as planned, and that another one is about to connect.
 	PAbsence Code = 0x7502
@@ -99,23 +99,23 @@ const (
 	PNewSocket Code = 0x7503
 	// PVote has a node's part in the record of a volume, in Packet.Bytes.
 	PVote Code = 0x7504
-	// PTally says how many transactions the activity logs of both nodes have had, in Packet.Bytes.
+	// PALSeq has the sequence numbers of both nodes' activity logs, in Packet.Bytes.
 	PTally Code = 0x7505
 	// PRSSplit cancels a P_RS_THIN_REQ whose range is to be asked for in parts. Packet.BlockID has a bit for each
 	// piece of the range, which is set if the piece has data.
 	PRSSplit Code = 0x7510
-	// PFound says that a verify between the sender and a third node has found that the range differs.
-	// After a look, Flags may have a bit for each node whose copy differs from the receiver's.
+	// PFound says that a verify between the sender and a third node has found that the range differs. After a
+	// comparison, Flags may have a bit for each node whose copy differs from the receiver's.
 	PFound Code = 0x7511
 	// PRSKept answers a resync request without data, because both nodes keep their versions of the block.
 	PRSKept Code = 0x7512
-	// PLook has the receiver read a range after all earlier writes to it.
+	// PCompare has the receiver read a range after all earlier writes to it, for a comparison of the replicas.
 	PLook Code = 0x7513
-	// PLookReply has the digest of that range, or says why there is none.
+	// PCompareReply has the digest of that range, or says why there is none.
 	PLookReply Code = 0x7514
 	// PNote has a message from one daemon to another in Packet.Bytes, which the core does not see.
 	PNote Code = 0x7515
-	// PRSGuessed comes before the answer to a resync request. Packet.BlockID has a bit for each piece of the range,
+	// PRSCrashDirty comes before the answer to a resync request. Packet.BlockID has a bit for each piece of the range,
 	// which is set if only a crash has marked the piece.
 	PRSGuessed Code = 0x7516
 	// PWriteIntent says that a write to the range waits for the sender's activity log.

@@ -31,11 +31,9 @@ type Header struct {
 
 // DecodeHeader reads the header at the start of b, which arrived on stream s.
 //
-// It accepts what the kernel of that level accepts: below level 110 (8.4)
-// header 100 from level 100 on and headers 80 and 95 before; from level 110 on
-// (9) the same on the data stream and any format on the control stream. It
-// returns ErrShort if b ends within the header, and else an *Error; an unknown
-// code is none, FixedLen refuses it.
+// It accepts the formats that the kernel of that level accepts. That is header 100 from level 100 on, and headers 80
+// and 95 below. From level 110 on, the control stream takes any format. DecodeHeader returns ErrShort if b ends within
+// the header, and otherwise an *Error. It does not refuse an unknown code, which FixedLen does.
 func DecodeHeader(b []byte, l Level, s Stream) (Header, error) {
 	if len(b) < FirstHeaderLen {
 		return Header{}, ErrShort

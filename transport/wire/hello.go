@@ -34,8 +34,8 @@ const helloLen = 8
 type Options uint32
 
 const (
-	// DoubtsCaller says that the receiver has called from an address that the sender does not know. The receiver is the
-	// server of the TLS handshakes that follow, so that it has to prove the secret first.
+	// UnverifiedCaller says that the receiver has called from an address that the sender does not know. The receiver is
+	// the server of the TLS handshakes that follow, so that it has to prove the secret first.
 	DoubtsCaller Options = 1 << 14
 
 	// BareSecret says that the sender has a shared-secret and no cram-hmac-alg. If both say so, they authenticate as with
@@ -52,7 +52,8 @@ const (
 	// Renewable says that the sender can move an encrypted connection to new sockets, with P_NEW_SOCKET.
 	Renewable Options = 1 << 28
 
-	// Pair says that the resource is a plain pair that is held back. If both say so, they speak level 101.
+	// Pair says that the resource is a plain pair that prefers DRBD 8.4's protocol. If both say so, they speak level
+	// 101.
 	Pair Options = 1 << 29
 
 	// Dismisses says that the receiver has been removed from the resource. No connection follows.

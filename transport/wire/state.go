@@ -21,8 +21,8 @@ const (
 	StateSuspFen StateWord = 1 << 22 // suspended, fencing
 	StateQuorum  StateWord = 1 << 23 // from level 110 on
 
-	// StateCacheInDoubt is urbd's own, sent only to urbd. It says that the sender's data may have lost
-	// writes with a volatile cache since a Primary last wrote to them.
+	// StateCacheUnverified is urbd's own, sent only to urbd. It says that the sender's data may have lost writes with a
+	// volatile cache since a Primary last wrote to them.
 	StateCacheInDoubt StateWord = 1 << 30
 
 	// StateLeftBehind is urbd's own, sent only to urbd. It tells the Primary of a pair, which has no disk,

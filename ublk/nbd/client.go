@@ -10,17 +10,15 @@ import (
 	"github.com/urbd/urbd/ublk/uring"
 )
 
-// recvBytes is the size of a client's receive buffer: what of a write's data is in
-// there has to be copied to the tag's, so larger is not faster.
+// recvBytes is the size of a client's receive buffer. A larger one would not be faster, because the data of a write
+// that land in it have to be copied to the tag's buffer.
 const recvBytes = 64 << 10
 
 var errHungUp = errors.New("nbd: the client hung up with requests under way")
 
-// client is the connection of one that has shaken hands. Its bytes are requests:
-//
-//	buf[from:to]: received and not looked at
-//	a write's data go into the buffer of a tag, from the socket where they are not
-//	in buf yet
+// client is a connection that has finished its handshake, and carries requests. buf[from:to] has the bytes that are
+// received and not yet parsed. The data of a write go into the buffer of a tag, straight from the socket unless they
+// are in buf already.
 type client struct {
 	q     *Queue
 	place uint32
@@ -28,7 +26,7 @@ type client struct {
 	agreed
 	who  *Client
 	gone func(error) // called with err when it is closed
-	left *Waiting    // as it came here
+	left *Waiting    // the state in which the client came to this queue
 
 	mem      *uring.Mem
 	buf      []byte
@@ -43,10 +41,10 @@ type client struct {
 	out     replies
 	leaving bool // NBD_CMD_DISC is next in buf: the client ends when all before it is answered
 	ended   bool
-	err     error // why, where it is not the client's wish
+	err     error // why the client ends, unless it has asked for that
 }
 
-// payload is a write's data, as they come.
+// payload tracks the data of a write while they arrive.
 type payload struct {
 	head   uint16 // the request's tag; none: the data are of no use
 	tag    uint16 // of the piece that is filled, none: the next one has none yet
@@ -55,7 +53,7 @@ type payload struct {
 	sector uint64 // of the piece
 }
 
-// newClient makes a client of one that waits, whose descriptor it takes over.
+// newClient makes a client of a waiting connection, whose descriptor it takes over.
 func newClient(w *Waiting, depth int, gone func(error)) (*client, error) {
 	c := &client{fd: w.fd, agreed: agreed{w.Structured, w.Allocation}, who: w.Who, gone: gone, left: w,
 		write: payload{head: none, tag: none}}
@@ -70,7 +68,7 @@ func newClient(w *Waiting, depth int, gone func(error)) (*client, error) {
 
 // close frees what the client has. Nothing of it is in flight, or the ring is closed.
 func (c *client) close() {
-	_ = unix.Close(c.fd) // a socket has nothing to say to it
+	_ = unix.Close(c.fd) // The close of a socket has nothing to report.
 	_ = c.mem.Close()
 	c.gone(c.err)
 }
@@ -152,7 +150,7 @@ func (c *client) parse() {
 	c.receive()
 }
 
-// room tells whether n tags are free; if not, the client goes on when they are.
+// room reports whether n tags are free. If not, the client goes on when they are.
 func (c *client) room(n int) bool {
 	if n <= len(c.q.free) {
 		return true
@@ -162,8 +160,8 @@ func (c *client) room(n int) bool {
 	return false
 }
 
-// data takes a write's data from the buffer. more: the rest has to be received; not
-// ok: the client waits for a tag.
+// data takes a write's data from the buffer. more says that the rest has to be received. ok is false if the client
+// waits for a tag.
 func (c *client) data() (more, ok bool) {
 	w := &c.write
 	if w.head == none { // skipped

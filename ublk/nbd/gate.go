@@ -13,15 +13,15 @@ import (
 	"github.com/urbd/urbd/internal/pause"
 )
 
-// Gate decides whether a client may use the export; its error is what the client is told. It
-// may take its time, until ctx ends. Meanwhile the client is one of Clients, but Claim may turn it away.
+// Gate decides whether a client may use the export. The client is told its error. It may block until ctx ends.
+// Meanwhile the client is one of Clients, but Claim may turn it away.
 type Gate func(ctx context.Context, who Client) error
 
-// errClosed is what clients hear that come when the export may not be used.
+// errClosed is the refusal for clients that come while the export may not be used.
 var errClosed = errors.New("the volume is being demoted or taken away, or has too many clients")
 
-// admit notes a client, unless it may not use the export. Where the server came to rest
-// meanwhile the error is that of a read's deadline: the next server is asked.
+// admit registers a client, unless it may not use the export. If the server was quiesced meanwhile, the error is a read
+// timeout, so that the next server decides.
 func (s *Server) admit(ctx context.Context, c *net.UnixConn, readOnly bool) (*Client, error) {
 	who := identify(c)
 	who.ReadOnly = readOnly
@@ -39,7 +39,7 @@ func (s *Server) admit(ctx context.Context, c *net.UnixConn, readOnly bool) (*Cl
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.atGate, who)
-	s.limit(c) // the time was ours
+	s.limit(c) // The time at the gate does not count against the client.
 	if err == nil {
 		s.written = s.written || !readOnly
 		return who, nil
@@ -54,8 +54,8 @@ func (s *Server) admit(ctx context.Context, c *net.UnixConn, readOnly bool) (*Cl
 	return nil, err
 }
 
-// hangUpInterval is how often it is looked whether a client at the gate has gone. To wait for
-// that would take the connection's deadline, which is the server's.
+// hangUpInterval is how often the server polls whether a client at the gate has hung up. A blocking wait would need the
+// connection's deadline, which the server uses otherwise.
 const hangUpInterval = 50 * time.Millisecond
 
 // whileConnected is a context that ends when the client has hung up.
@@ -100,7 +100,7 @@ func (s *Server) clearGate() {
 	}
 }
 
-// Use tells whether there are clients, and whether one came for writing since there were none.
+// Use reports whether there are clients, and whether a writer has come since there were last none.
 func (s *Server) Use() (open, writable bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

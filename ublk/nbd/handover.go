@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Legacy is a server as another process goes on with it. Its files go beside it: the
+// HandoverState is what another process needs to go on with a server. It is passed together with descriptors: the
 // listening socket, and one for each client.
 type Legacy struct {
 	Config  Config
@@ -19,12 +19,11 @@ type Legacy struct {
 	Clients []*Waiting
 }
 
-// answerPatience is how long a client may take to read an answer of the handshake when the
-// server is to rest.
+// answerTimeout is how long a client may take to read an answer of the handshake while the server is being quiesced.
 const answerPatience = 500 * time.Millisecond
 
-// Rest has clients wait for the next queue, those that connect now or have not agreed yet
-// too. It returns when what they had asked for is answered, or ctx ends.
+// Quiesce makes all clients wait for the next queue, also those that connect now or are in their handshake. It returns
+// when their requests so far are answered, or when ctx ends.
 func (s *Server) Rest(ctx context.Context) {
 	s.mu.Lock()
 	s.open, s.rests = false, true
@@ -39,8 +38,8 @@ func (s *Server) Rest(ctx context.Context) {
 	s.halt(ctx, (*Queue).rest)
 }
 
-// Freeze leaves what is still under way after Rest to the next queue. Nothing is
-// answered any more; the sink may go on with what it has until the queue is closed.
+// Freeze leaves what is still under way after Quiesce to the next queue. Nothing is answered any more. The sink may go
+// on with its requests until the queue is closed.
 func (s *Server) Freeze(ctx context.Context) { s.halt(ctx, (*Queue).freeze) }
 
 func (s *Server) halt(ctx context.Context, how func(*Queue, chan struct{})) {
@@ -57,8 +56,8 @@ func (s *Server) halt(ctx context.Context, how func(*Queue, chan struct{})) {
 	}
 }
 
-// HandOver returns what another process needs to go on with the server, whose queue is
-// closed. This one is of no use any more; the files are the caller's.
+// HandOver returns what another process needs to go on with the server, whose queue must be closed. The server is of no
+// use afterwards. The caller has to close the files.
 func (s *Server) HandOver() (*Legacy, []*os.File, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -79,8 +78,8 @@ func (s *Server) HandOver() (*Legacy, []*os.File, error) {
 	return x, files, nil
 }
 
-// Inherit makes a server of what another process had. Clients wait for a queue, and
-// Resume. The files are closed.
+// Inherit makes a server from what another process has handed over, and closes the files. The clients wait until the
+// server has a queue and Resume is called.
 func Inherit(x *Legacy, files []*os.File, gate Gate) (*Server, error) {
 	defer func() {
 		for _, f := range files {

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// agreed is what a client and we agreed on.
+// agreed is the result of a handshake.
 type agreed struct {
 	structured bool // replies to reads are structured
 	allocation bool // base:allocation was chosen
@@ -21,11 +21,11 @@ type offer interface {
 	listed() []string
 }
 
-// errLeft is the end of a client that wanted no more than to ask.
+// errLeft ends a client that has only asked for information.
 var errLeft = errors.New("the client left")
 
-// handshake agrees with a client on using the export. It blocks, so it has a
-// goroutine of its own. After an error of a read it can be run again.
+// handshake negotiates with a client. It blocks, so it has a goroutine of its own. After an error of a read it can be
+// run again.
 type handshake struct {
 	c     io.ReadWriter
 	offer offer
@@ -36,15 +36,15 @@ type handshake struct {
 	out   []byte
 }
 
-// stage is how far a handshake is. Processes that run one after the other share it.
+// stage says how far a handshake has come. It is passed to the next process, so its values must not change.
 type stage uint8
 
 const (
 	agreedOn stage = iota // there is nothing to agree on any more
 	greets                // the greeting is due
-	greeted               // the client's flags are
-	zeroes                // its options are
-	bare                  // the same; it takes no zeroes behind the answer to the last
+	greeted               // the client's flags are due
+	zeroes                // its options are due
+	bare                  // the same, for a client that has set NBD_FLAG_C_NO_ZEROES
 )
 
 // optionSize is the size of an option before its data.
@@ -161,7 +161,7 @@ func (h *handshake) answer(opt option, data []byte, noZeroes bool) (done bool, e
 	return false, nil
 }
 
-// reply appends one.
+// reply appends one reply to h.out.
 func (h *handshake) reply(opt option, kind uint32, data []byte) {
 	b := binary.BigEndian.AppendUint64(h.out, magicReply)
 	b = binary.BigEndian.AppendUint32(b, uint32(opt))
@@ -172,7 +172,8 @@ func (h *handshake) reply(opt option, kind uint32, data []byte) {
 
 func (h *handshake) refuse(opt option, kind uint32, why string) { h.reply(opt, kind, []byte(why)) }
 
-// exportName is the old way to begin, which has no way to refuse but to close.
+// exportName handles NBD_OPT_EXPORT_NAME, the old way to choose an export. It can be refused only by closing the
+// connection.
 func (h *handshake) exportName(name string, noZeroes bool) (done bool, err error) {
 	e := h.offer.find(name)
 	if e == nil {
@@ -192,7 +193,7 @@ func (h *handshake) exportName(name string, noZeroes bool) (done bool, err error
 
 func unknownName(name string) error { return fmt.Errorf("no export is called %q here", name) }
 
-// info is NBD_OPT_INFO and NBD_OPT_GO: a name, and what the client wants to know.
+// info handles NBD_OPT_INFO and NBD_OPT_GO, which have a name and a list of what the client wants to know.
 func (h *handshake) info(opt option, data []byte) (done bool, err error) {
 	name, rest, ok := cutString(data)
 	if !ok || len(rest) < 2 || len(rest) != 2+2*int(binary.BigEndian.Uint16(rest)) {
@@ -246,7 +247,7 @@ func (h *handshake) list(data []byte) {
 	h.reply(optList, repAck, nil)
 }
 
-// meta is about contexts of block status. There is one, base:allocation.
+// meta handles the options for contexts of block status. The only context is base:allocation.
 func (h *handshake) meta(opt option, data []byte) {
 	set := opt == optSetMeta
 	if set {

@@ -67,8 +67,8 @@ type tag struct {
 	cookie   uint64
 }
 
-// Queue has the requests of all clients of an export. It is used from its ring's
-// thread alone, but for post.
+// Queue has the requests of all clients of an export. Only its ring's thread uses it. Other goroutines reach it through
+// its mailbox.
 type Queue struct {
 	ring *uring.Ring
 	kind uring.Kind
@@ -83,14 +83,14 @@ type Queue struct {
 
 	moved map[uint16][]byte // buffers of tags by Renew; nil: none
 
-	clients []*client // by place; nil: free
+	clients []*client // by slot; nil if the slot is free
 	waiting []*client // for a free tag
 	rousing bool
 
 	owned   int             // tags that the sink has
 	resting bool            // no more requests are read
 	frozen  bool            // nor replies sent: what is left is the next queue's
-	rested  chan<- struct{} // closed when that is so; nil: nobody waits for it
+	rested  chan<- struct{} // closed when the queue is quiesced or frozen; nil if nobody waits for that
 	keep    func(*Waiting)  // takes clients of a frozen queue
 
 	mail    mailbox
@@ -211,7 +211,7 @@ func (q *Queue) Complete(i uint16, errno int32) {
 	q.tellRest()
 }
 
-// rouse has clients go on that waited for a tag.
+// wakeClients lets the clients go on that have waited for a tag.
 func (q *Queue) rouse() {
 	if q.rousing {
 		return
@@ -230,8 +230,8 @@ func (q *Queue) rouse() {
 	q.rousing = false
 }
 
-// Idle returns how many submissions of this turn complete at once and with nothing
-// that waits for them.
+// Idle returns the number of unsubmitted operations that complete during their submission, and whose completions nobody
+// waits for.
 func (q *Queue) Idle() (n uint32) {
 	if len(q.waiting) > 0 {
 		return 0
@@ -244,7 +244,7 @@ func (q *Queue) Idle() (n uint32) {
 	return n
 }
 
-// GiveBack returns memory that nothing is in to the system; false: not now.
+// GiveBack returns the memory of idle buffers to the system. It returns false if that is not possible now.
 func (q *Queue) GiveBack() bool {
 	if len(q.free) < len(q.tags) || q.moved != nil || q.ring.Pending() > 0 || q.ring.Undispatched() {
 		return false
@@ -303,7 +303,7 @@ func (q *Queue) listen() {
 	q.ring.SQE().Read(q.mail.fd, q.mail.mem.Bytes()[:8], 0, 0).SetToken(uring.MakeToken(q.kind, opMail, 0, 0))
 }
 
-// read does what came by mail.
+// read runs the calls in the mailbox.
 func (q *Queue) read() {
 	for _, f := range q.mail.take() {
 		f(q)
@@ -315,7 +315,7 @@ func (q *Queue) read() {
 	q.settle()
 }
 
-// join makes clients of those that waited.
+// join adds clients that have waited for a queue.
 func (q *Queue) join(all []*client) {
 	for _, c := range all {
 		i := slices.Index(q.clients, nil)
@@ -368,7 +368,7 @@ func (q *Queue) end() {
 	}
 }
 
-// settle tells that the queue is drained.
+// settle calls Sink.Drained once the queue is drained.
 func (q *Queue) settle() {
 	if !q.ending || q.told || q.calling {
 		return

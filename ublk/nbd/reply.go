@@ -16,8 +16,7 @@ const (
 	atOnce     = 64 << 10
 )
 
-// replies are those of a client in the order they came, and the SENDMSG that takes
-// them from the front.
+// replies has the pending replies of a client in their order, and the SENDMSG that takes them from the front.
 type replies struct {
 	ring        []uint16 // tags, a power of two
 	first, last uint32
@@ -25,10 +24,10 @@ type replies struct {
 	msg         uring.Message
 
 	flying bool
-	raw    []byte // of a queue before this one: they go first
+	raw    []byte // replies that an earlier queue has left, which go first
 	batch  uint32 // replies in the SENDMSG
 	bytes  int
-	ticket uint64 // count of SQEs that the kernel took once it took this one
+	ticket uint64 // how many SQEs the kernel has taken once it has taken this SENDMSG
 }
 
 // powerOfTwo rounds n up.
@@ -231,8 +230,8 @@ func (c *client) drop() {
 	}
 }
 
-// sendsAtOnce tells whether the client has replies in this turn that complete while
-// they are submitted, and nothing follows from that.
+// sendsAtOnce reports whether the client has an unsubmitted send that completes during its submission, and that nobody
+// waits for.
 func (c *client) sendsAtOnce() bool {
 	r := &c.out
 	return r.flying && !c.ended && !c.leaving && r.bytes <= atOnce && r.last-r.first == r.batch && c.q.ring.Stats().SQEs < r.ticket

@@ -6,23 +6,22 @@ import (
 	"github.com/urbd/urbd/ublk/uring"
 )
 
-// A queue that ends as planned comes to rest first: it reads no more requests, and
-// answers what it has. Then it is frozen, and what is still under way, replies that a
-// client does not read or requests that the sink can't end, stays with the client. The
-// next queue goes on where this one was.
+// A queue that ends as planned is quiesced first: it reads no more requests, and answers those that it has. Then it is
+// frozen. What is still under way then stays with the client: replies that the client does not read, and requests that
+// the sink cannot finish. The next queue goes on from there.
 
-// Waiting is a client that no queue has, as one left it.
+// Waiting is the state of a client between two queues.
 type Waiting struct {
 	Who                    *Client
-	Structured, Allocation bool  // agreed
-	Shaking                stage // there is more to agree on; Read is what it said of that
+	Structured, Allocation bool  // What the handshake has agreed on.
+	Shaking                stage // The stage of an unfinished handshake. Read then has the client's partial message.
 
-	Replies []byte // that its socket did not take
-	Read    []byte // requests that nobody looked at, the last one maybe in part
+	Replies []byte // The replies that the socket has not taken.
+	Read    []byte // The requests that are not parsed yet. The last one may be partial.
 	Tags    []leftTag
 	Write   leftPayload
 
-	fd int // blocks
+	fd int // It is in blocking mode.
 }
 
 // leftTag is a tag of a request that is not answered; At was its number.
@@ -39,7 +38,7 @@ type leftTag struct {
 	Data           []byte
 }
 
-// leftPayload is payload.
+// leftPayload is the state of a payload that was being received.
 type leftPayload struct {
 	Head, Tag uint16
 	Got       int
@@ -47,11 +46,10 @@ type leftPayload struct {
 	Sector    uint64
 }
 
-// rest has the queue read no more requests. done is closed when those that it has are
-// answered.
+// quiesce makes the queue read no more requests. done is closed when those that it has are answered.
 func (q *Queue) rest(done chan struct{}) { q.halt(done, false) }
 
-// freeze has the queue do nothing any more. done is closed when that is so.
+// freeze stops all work of the queue. done is closed when it has stopped.
 func (q *Queue) freeze(done chan struct{}) { q.halt(done, true) }
 
 func (q *Queue) halt(done chan struct{}, frozen bool) {
@@ -67,7 +65,7 @@ func (q *Queue) halt(done chan struct{}, frozen bool) {
 	q.tellRest()
 }
 
-// tellRest tells who waits for the queue to rest, if it does.
+// notifyQuiesced closes the waiter's channel if the queue has become idle.
 func (q *Queue) tellRest() {
 	if q.rested == nil || q.owned > 0 && !q.frozen {
 		return
@@ -81,7 +79,7 @@ func (q *Queue) tellRest() {
 	q.rested = nil
 }
 
-// leave ends a client of a frozen queue, which is being closed, but for its socket.
+// leave returns the state of a client of a frozen queue that is being closed. It frees everything except the socket.
 func (c *client) leave() *Waiting {
 	w := &Waiting{
 		Who: c.who, Structured: c.structured, Allocation: c.allocation, fd: c.fd,
@@ -103,8 +101,8 @@ func (c *client) leave() *Waiting {
 	return w
 }
 
-// resume goes on where the queue before left the client; false: there is no room for
-// what it had.
+// resume goes on where the previous queue has left the client. It returns false if there is no room for the client's
+// requests.
 func (c *client) resume(w *Waiting) bool {
 	q := c.q
 	if len(w.Tags) > len(q.free) || len(w.Read) > len(c.buf) {
@@ -137,7 +135,7 @@ func (c *client) resume(w *Waiting) bool {
 	return true
 }
 
-// again hands the sink what another one had.
+// again delivers a request to the sink that the previous sink had not finished.
 func (q *Queue) again(i uint16) {
 	t := &q.tags[i]
 	if op := q.tags[t.head].op; op == OpDiscard || op == OpWriteZeroes {

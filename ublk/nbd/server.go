@@ -44,16 +44,16 @@ type Server struct {
 	e        Export
 	listener *net.UnixListener
 	queue    *Queue
-	clients  []*Client           // those that agreed on using it, until their last request is done
+	clients  []*Client           // the admitted clients, until their last request is done
 	changed  chan struct{}       // closed when clients changes
 	notify   func()              // called then, with mu held; nil: nobody wants to know
 	lost     func(Client, error) // see NotifyLoss
 	open     bool                // the queue takes clients
-	waiting  []*Waiting          // that wait for that
+	waiting  []*Waiting          // the clients that wait for a queue
 	claimed  bool
 	written  bool                                // a client came for writing since there were none
 	hands    sync.WaitGroup                      // goroutines of accept and handshakes
-	conns    map[net.Conn]context.CancelFunc     // that shake hands; it ends their wait at the gate
+	conns    map[net.Conn]context.CancelFunc     // the connections in their handshake; the function ends the wait at the gate
 	atGate   map[*Client]context.CancelCauseFunc // These clients wait for the gate's answer. The function ends that wait.
 	rests    bool                                // handshakes are left to the next server
 }
@@ -179,12 +179,10 @@ func (s *Server) Listen() error {
 	return nil
 }
 
-// maxHands is how many clients may shake hands at once; others wait in the socket's
-// queue.
+// maxHandshakes is how many clients may be in their handshake at once. Others wait in the socket's backlog.
 const maxHands = 16
 
-// handPatience is how long a client may take to agree. One that asks and stays would
-// keep others out.
+// handshakeTimeout is how long a client may take for its handshake. Without it, idle connections could keep others out.
 const handPatience = 10 * time.Second
 
 func (s *Server) accept(l *net.UnixListener) {
@@ -207,7 +205,7 @@ func (s *Server) accept(l *net.UnixListener) {
 	}
 }
 
-// shakeOn goes on with a handshake that another server began.
+// resumeHandshake goes on with a handshake that another server began.
 func (s *Server) shakeOn(w *Waiting) {
 	f := os.NewFile(uintptr(w.fd), "client")
 	c, err := net.FileConn(f)
@@ -217,8 +215,8 @@ func (s *Server) shakeOn(w *Waiting) {
 	}
 }
 
-// welcome shakes hands with a client and gives it to the queue. Its errors are the
-// client's, who sees them.
+// welcome does the handshake with a client and gives the client to the queue. It reports no errors, because the client
+// sees them.
 func (s *Server) welcome(c *net.UnixConn, h *handshake) {
 	defer c.Close() // what it had was taken over, or is of no use
 	var who *Client
@@ -253,8 +251,8 @@ func (s *Server) welcome(c *net.UnixConn, h *handshake) {
 	}
 }
 
-// limit says how long a handshake may take. Where the server rests nothing more is read,
-// and a client that does not take its answer is given up soon. s.mu is held.
+// limit sets the deadlines of a handshake. A quiesced server reads nothing more, and soon gives up on a client that
+// does not read its answer. s.mu is held.
 func (s *Server) limit(c net.Conn) {
 	now := time.Now()
 	read, write := now.Add(handPatience), now.Add(handPatience)
@@ -269,7 +267,7 @@ func (s *Server) limit(c net.Conn) {
 	_ = errors.Join(c.SetReadDeadline(read), c.SetWriteDeadline(write)) // they fail as what follows does
 }
 
-// past is a deadline that ends what waits.
+// past is a deadline that ends all waits at once.
 var past = time.Unix(1, 0)
 
 // identify says who connected.
@@ -296,7 +294,7 @@ func (s *Server) leave(who *Client) {
 	s.forget(who)
 }
 
-// lose is leave for a client of the queue; why is nil if it went as it should.
+// lose is leave for a client of the queue. why is nil if the client has disconnected in order.
 func (s *Server) lose(who *Client, why error) {
 	s.mu.Lock()
 	lost := s.lost
@@ -363,9 +361,9 @@ func (s *Server) Clients() []Client {
 	return all
 }
 
-// Claim keeps clients out until release. While there are any it waits for them to go,
-// as long as ctx allows, and then returns them. Clients that still wait at the gate do not use the export yet, so they
-// are turned away if there are no others.
+// Claim keeps new clients out until release is called. It waits for the present clients to go, as long as ctx allows,
+// and returns those that remain. Clients that still wait at the gate do not use the export yet, so they are turned away
+// if there are no others.
 func (s *Server) Claim(ctx context.Context) (release func(), users []Client) {
 	for {
 		s.mu.Lock()

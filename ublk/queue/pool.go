@@ -4,18 +4,17 @@ import (
 	"github.com/urbd/urbd/ublk/uring"
 )
 
-// pool is the memory of a queue: address space for every buffer, locked page by
-// page as the pages are touched, so that an idle volume costs its reserve only.
-// Pages are small ones: with huge ones the first request of an idle volume would
-// clear and lock 2 MiB.
+// pool is the memory of a queue. It has address space for every buffer, whose pages are locked as they are touched, so
+// that an idle volume costs only its reserve. It uses no huge pages, with which the first request of an idle volume
+// would clear and lock 2 MiB.
 type pool struct {
 	mem     *uring.Mem
 	size    int    // of a buffer
 	reserve int    // buffers that stay populated, from the first
 	dirty   []bool // by buffer: touched since it was given back
-	idle    []bool // by buffer: giveBack's own
+	idle    []bool // by buffer: scratch space of giveBack
 
-	referred bool // I/O that was given up refers to some of it: it stays mapped
+	referred bool // abandoned I/O refers to some of the memory, so it stays mapped
 }
 
 func newPool(cfg Config) (*pool, error) {
@@ -66,12 +65,10 @@ func (p *pool) giveBack() (int, error) {
 	return freed, nil
 }
 
-// GiveBack returns the pages of buffers that hold nothing to the system, all
-// but the reserve, and says how many bytes of address space that were. A later
-// request faults them in again. Call it when the volume has been idle for a
-// while, between Dispatch and the next submission. It does nothing while
-// commits wait for their submit or completions for their dispatch: their data
-// are in buffers that look idle.
+// GiveBack returns the pages of idle buffers to the system, except for the reserve, and says how many bytes of address
+// space those were. A later request faults them in again. Call it when the volume has been idle for a while, between
+// Dispatch and the next submission. It does nothing while commits wait for their submission or completions for their
+// dispatch, because their data are in buffers that look idle.
 func (q *Queue) GiveBack() (int, error) {
 	if q.ring != nil && (q.ring.Pending() > 0 || q.ring.Undispatched()) {
 		return 0, nil

@@ -34,7 +34,7 @@ type Config struct {
 // defaultReserve is how many requests never wait for a page.
 const defaultReserve = 16
 
-// port sends I/O commands; the ring, or a test's driver.
+// port sends I/O commands. It is the ring, or a fake driver in tests.
 type port interface {
 	command(op uapi.CmdOp, c uapi.IOCmd, t uring.Token)
 }
@@ -103,14 +103,15 @@ func (p *ringPort) command(op uapi.CmdOp, c uapi.IOCmd, t uring.Token) {
 	*(*uapi.IOCmd)(s.Cmd()) = c
 }
 
-// FetchAll arms all tags and maps their descriptors. The calling thread becomes the
-// queue's daemon. Once per queue.
+// FetchAll arms all tags, and then maps their descriptors. The calling thread becomes the queue's daemon. It is called
+// once for each queue.
 //
-// The order matters. A kernel before 6.16 forgets a dead server's mapping (ub->mm)
-// in START_USER_RECOVERY only if that server had fetched all tags, and lets no other
-// process map before: a server that died between mapping and fetching could not be
-// replaced. Where the mapping fails nobody can answer what is armed, and only the
-// ring's end takes it back: FetchAll panics. The next server can map then.
+// The order matters. In START_USER_RECOVERY, a kernel before 6.16 forgets a dead server's mapping (ub->mm) only if that
+// server had fetched all tags, and until then it lets no other process map. So a server that died between mapping and
+// fetching could not be replaced.
+//
+// If the mapping fails, nobody can answer the armed tags, and only the end of the ring takes them back. So FetchAll
+// panics, and the next server can map.
 func (q *Queue) FetchAll() {
 	for i := range q.reqs {
 		if q.reqs[i].place != idle {
@@ -162,8 +163,7 @@ func (q *Queue) Complete(tag uint16, res int32) {
 // completions is the queue as the ring sees it.
 type completions Queue
 
-// Complete takes the end of a FETCH or COMMIT_AND_FETCH: a delivery, or the
-// tag's last word.
+// Complete takes the completion of a FETCH or COMMIT_AND_FETCH, which delivers a request or aborts the tag.
 func (c *completions) Complete(t uring.Token, res int32, _ uint32) {
 	q := (*Queue)(c)
 	r := &q.reqs[t.Index()]

@@ -7,9 +7,8 @@ import (
 	"github.com/urbd/urbd/ublk/uring"
 )
 
-// Renew gives the request whose buffer begins with b another one, with the same data.
-// The old one stays as it is for good: I/O that nobody waits for any more, and that may
-// still happen, refers to it.
+// Renew gives the request whose buffer begins with b a new buffer with the same data. The old buffer is never used
+// again, because abandoned I/O may still access it.
 func (q *Queue) Renew(b []byte) error {
 	for i := range q.reqs {
 		r := &q.reqs[i]

@@ -11,7 +11,7 @@ import (
 // ours, buffer and all, until Queue.Complete.
 type Request struct {
 	Tag     uint16
-	Gen     uint16 // counts the tag's deliveries, so that a late answer is known as late
+	Gen     uint16 // counts the tag's deliveries, so that a late answer is recognised
 	Op      uint8  // uapi.Op*
 	Flags   uint32 // uapi.IO*
 	Sector  uint64 // first, 512 bytes
@@ -24,7 +24,7 @@ type Request struct {
 	own   *uring.Mem // that it has by Renew
 }
 
-// place is who has the tag.
+// tagState says who has a tag.
 type place uint8
 
 const (
@@ -76,9 +76,9 @@ func (r *Request) load(d *uapi.IODesc) {
 	}
 }
 
-// result is what the driver wants to hear of res, 0 or a negative errno: for
-// data the byte count, never short, since what follows a short count differs
-// from kernel to kernel; else 0, since a byte count overflows at 2 GiB.
+// result turns res, which is 0 or a negative errno, into the result that the driver expects. After a successful read or
+// write that is the full byte count, because kernels differ in how they treat a short one. Other operations get 0,
+// because a byte count would overflow at 2 GiB.
 func (r *Request) result(res int32) int32 {
 	switch {
 	case res < 0:

@@ -230,7 +230,7 @@ type heldRequest struct {
 	r *queue.Request
 }
 
-// live is the engine's life. Its thread has to be gone before the ring is closed: see
+// live runs the engine, and then tears it down. The engine's thread has to be gone before the ring is closed: see
 // ThreadGone.
 func (e *engine) live(armed chan<- error) error {
 	ended := make(chan error)
@@ -360,7 +360,7 @@ func (e *engine) Request(q *queue.Queue, r *queue.Request) {
 	e.target.Request(q, r)
 }
 
-// Drained notes that a queue is home.
+// Drained notes that all tags of a queue are back.
 func (e *engine) Drained(_ *queue.Queue, err error) {
 	e.drained++
 	e.err = errors.Join(e.err, err)

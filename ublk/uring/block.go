@@ -5,9 +5,9 @@ import (
 	_ "unsafe" // for linkname
 )
 
-// syscall6 makes a system call. Which one it is says what becomes of the processor (P)
-// that Go's scheduler gave the thread: RawSyscall6 keeps it, blockingSyscall6 gives it
-// back, and syscall.Syscall6 keeps it until the runtime's monitor takes it away.
+// syscall6 is one of the ways to make a system call. They differ in what becomes of the thread's processor (P) in Go's
+// scheduler. RawSyscall6 keeps it, blockingSyscall6 gives it back, and syscall.Syscall6 keeps it until the runtime's
+// monitor takes it away.
 type syscall6 = func(trap, a1, a2, a3, a4, a5, a6 uintptr) (r1, r2 uintptr, err syscall.Errno)
 
 // blockingSyscall6 is for calls that may last. Go 1.27 looks only once for threads in

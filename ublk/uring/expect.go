@@ -6,19 +6,17 @@ import (
 	"time"
 )
 
-// patience is how long a wait for more than one completion lasts at most, and one
-// that keeps its processor. It is longer than the tick of most kernels, so that no
-// timer has to be programmed for it.
+// shortWait bounds a wait for more than one completion, and a wait that keeps its processor. It is longer than the tick
+// of most kernels, so that no hardware timer has to be programmed for it.
 const patience = 5 * time.Millisecond
 
-// Wait says what a thread waits for: one completion more than those that it is sure of
-// and from which nothing follows, so that it need not wake for them alone. Sure ones
-// complete while they are submitted, such as a send to a socket that has room. Where one
-// of them is late the wait ends after 5 ms.
+// Wait describes a wait for one completion beyond the Sure ones. Sure completions are those that come during their
+// submission and need no reaction, such as that of a send to a socket with room. The thread need not wake for them
+// alone. If one of them is late, the wait ends after 5 ms.
 type Wait struct {
 	Sure    uint32
 	Timeout time.Duration // negative: for ever; 0: only run what is ready
-	Busy    bool          // the last wait was short: so is this one, see KeepProcessors
+	Busy    bool          // The last wait was short, and this one is expected to be: see KeepProcessors.
 }
 
 // SubmitAndWaitBeyond is SubmitAndWait for w.
@@ -40,18 +38,16 @@ func (r *Ring) SubmitAndWaitBeyond(w Wait) error {
 // how many may.
 var keepers, mayKeep atomic.Int32
 
-// KeepProcessors lets up to n threads of the process keep Go's processor while they
-// are in a Busy wait, for 5 ms at most. Otherwise the runtime's monitor, which runs
-// every 20 µs then, takes it away in the midst of the wait, since a locked
-// goroutine's time slice never ends, and the thread has to look for another one and
-// to be scheduled anew: a twentieth of all that a write costs. n has to leave enough
-// of GOMAXPROCS to everybody else.
+// KeepProcessors lets up to n threads of the process keep their processor (P) of Go's scheduler during a Busy wait, for
+// at most 5 ms. Otherwise the runtime's monitor, which then runs every 20 µs, takes the processor away during the wait,
+// because the time slice of a locked goroutine never ends. The thread then has to find another processor and be
+// scheduled anew, which is a twentieth of the cost of a write. n has to leave enough of GOMAXPROCS to all other
+// goroutines.
 //
-// The world is stopped all the same: the signal that the runtime sends ends the
-// wait.
+// The runtime can still stop the world, because its signal ends the wait.
 func KeepProcessors(n int) { mayKeep.Store(int32(n)) }
 
-// keep tells whether the thread keeps its processor, which it wants.
+// keep takes or returns one of the permits to keep a processor, and reports whether the thread has one.
 func (r *Ring) keep(want bool) bool {
 	switch {
 	case want && !r.keeps && keepers.Load() < mayKeep.Load():

@@ -12,10 +12,9 @@ import (
 // fixedSlots is how many buffers a ring can have registered.
 const fixedSlots = 4096
 
-// region is memory from which disk operations are done by registered buffers: the
-// kernel looks up and holds its pages once, not for each operation. It has a slot per
-// stride, of which is registered what was used so far, so that nothing is populated
-// that would not have been, but for rounding.
+// region is memory whose disk operations use registered buffers, so that the kernel looks up and pins its pages once,
+// and not for each operation. The region has a slot for each stride. Only the part of a stride that has been used is
+// registered, so registering populates no further pages, apart from rounding.
 type region struct {
 	ring   *Ring
 	mem    *Mem
@@ -26,10 +25,9 @@ type region struct {
 	failed bool     // the kernel refused one: nothing more is registered
 }
 
-// Fix has disk operations on m go by registered buffers, one for each stride bytes,
-// as soon as they come again. m lets go of them with Mem.GiveBack and Mem.Close, which
-// are for the ring's thread then. Where there is no room, or the kernel does not want
-// to, operations go on without.
+// Fix makes repeated disk operations on m use registered buffers, one for each stride bytes. Mem.GiveBack and Mem.Close
+// unregister them, and so have to be called on the ring's thread from then on. If there are no free slots, or the
+// kernel refuses, operations go on without registered buffers.
 func (r *Ring) Fix(m *Mem, stride int) {
 	n := (len(m.b) + stride - 1) / stride
 	slot, ok := r.freeSlots(n)
@@ -62,8 +60,8 @@ func (r *Ring) fixTable() bool {
 	return r.fixing
 }
 
-// Fixed returns the registered buffer that b lies in, for ReadFixed and WriteFixed.
-// What is used for the second time becomes one.
+// Fixed returns the registered buffer that b lies in, for ReadFixed and WriteFixed. Memory is registered when it is
+// used for the second time.
 func (r *Ring) Fixed(b []byte) (index uint16, ok bool) {
 	at := uintptr(unsafe.Pointer(unsafe.SliceData(b)))
 	for _, x := range r.regions {
@@ -106,8 +104,8 @@ func (x *region) want(i int, n uint32) bool {
 	return true
 }
 
-// drop lets go of the buffers of n bytes from off. Pages that are given back while
-// the kernel has them registered would be written to and read no more.
+// drop unregisters the buffers of n bytes from off. If registered pages were returned to the system, the kernel would
+// go on using the old pages, which the process no longer sees.
 func (x *region) drop(off, n int) error {
 	for i := off / x.stride; i < len(x.have) && i*x.stride < off+n; i++ {
 		if x.have[i] > 0 {

@@ -9,9 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Marker tells that a chain of links with SkipSuccess is through, without a
-// completion: its last link sets a word of memory. So the thread can start
-// something and sleep on while it happens.
+// Marker shows without a completion that a chain of linked operations with SkipSuccess has finished: the last operation
+// sets a word of memory. So the thread can start a chain and sleep while it runs.
 //
 // The word is the result of reading an eventfd that counts down from markerUses.
 type Marker struct {

@@ -16,9 +16,9 @@ var (
 	pollLimit        atomic.Int64
 )
 
-// PollFirst lets up to n of the threads that keep their processor look for completions for up
-// to limit before they sleep: waking a CPU can take longer than a disk or a network does. A
-// thread does so while nearly all its waits are that short, and while nobody else needs its CPU.
+// PollFirst lets up to n of the threads that keep their processor busy-poll for completions for up to limit before they
+// sleep. Waking a CPU can take longer than a disk or a network does. A thread polls only while nearly all its waits are
+// that short, and while nobody else needs its CPU.
 func PollFirst(n int, limit time.Duration) {
 	pollLimit.Store(int64(limit))
 	mayPoll.Store(int32(n))
@@ -32,16 +32,16 @@ const (
 	missCost     = 4
 )
 
-// Who yields to a thread that goes on computing is not woken by a completion, but waits for the
-// end of a time slice. Where a yield took crowded, polling pauses: twice as long as the last time
-// if that pause has just ended.
+// A poller that yields to a CPU-bound thread is not woken by a completion, but waits for the end of that thread's time
+// slice. So polling pauses after a yield that has taken longer than crowded. The pause doubles if the previous one has
+// just ended.
 const (
 	crowded       = time.Millisecond
 	shortestPause = 20 * time.Millisecond
 	longestPause  = 5 * time.Second
 )
 
-// habit is what a thread has learned of its waits. Its times are those of clock.
+// pollHistory is what a thread knows of its recent waits. Its times are those of clock.
 type habit struct {
 	credit int
 	pauses int           // The number of pauses that have followed each other without a gap.
@@ -89,7 +89,7 @@ func (r *Ring) pollOrSleep(n uint32, timeout time.Duration) (err error) {
 	return err
 }
 
-// poll submits, and looks for n completions until end; done: there is no need to sleep.
+// poll submits, and busy-polls for n completions until end. done says that there is no need to sleep.
 func (r *Ring) poll(n uint32, end time.Duration) (done bool, err error) {
 	for enter := true; ; enter = atomic.LoadUint32(r.sqFlags)&(sqTaskrun|sqCQOverflow) != 0 {
 		if enter {

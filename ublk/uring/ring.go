@@ -65,8 +65,7 @@ type Ring struct {
 	noSQArray bool
 }
 
-// waitArg is what system calls reach through a second pointer: off-heap, since
-// a stack may move.
+// waitArg has what system calls reach through a second pointer. It lies outside the Go heap, because a stack may move.
 type waitArg struct {
 	arg geteventsArg
 	ts  timespec
@@ -158,7 +157,7 @@ func (r *Ring) mapRings(p *params) error {
 	return nil
 }
 
-// point finds the shared words in the mappings.
+// point sets the pointers to the shared words in the mappings.
 func (r *Ring) point(p *params) {
 	base := unsafe.Pointer(&r.ringMem[0])
 	word := func(off uint32) *uint32 { return (*uint32)(unsafe.Add(base, off)) }
@@ -257,8 +256,8 @@ func (r *Ring) Reserve(n uint32) {
 // Pending returns how many filled SQEs wait for a submit.
 func (r *Ring) Pending() uint32 { return r.tail - atomic.LoadUint32(r.sqHead) }
 
-// makeRoom submits until the queue is empty. A handler may be running, so
-// completions can't be handed out here, but those it has seen make room.
+// makeRoom submits until the queue is empty. A handler may be running, so it cannot dispatch completions. It only
+// releases those that have been dispatched.
 func (r *Ring) makeRoom() {
 	for try := 0; r.Pending() > 0; try++ {
 		atomic.StoreUint32(r.cqHead, r.head)

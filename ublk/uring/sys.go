@@ -22,8 +22,8 @@ func sysRegister(fd int, op uint32, arg unsafe.Pointer, n uint32) syscall.Errno 
 	return errno
 }
 
-// sysUpdate is io_uring_register(2) of something that returns how many were done, of
-// one: none of it is EAGAIN.
+// sysUpdate is io_uring_register(2) for an update of one item. The call returns the number of updated items, and
+// sysUpdate turns 0 into EAGAIN.
 func sysUpdate(fd int, op uint32, arg unsafe.Pointer, n uint32) syscall.Errno {
 	done, errno := sysRegisterN(fd, op, arg, n)
 	if errno == 0 && done != 1 {

@@ -26,8 +26,8 @@ func NewTimer(mem *Mem) (*Timer, error) {
 	return &Timer{fd: fd, ticks: mem.Carve(8, 8)}, nil
 }
 
-// Set has the timer tick after first, then at every multiple of every beyond,
-// each after the Tick of the one before. What it ticked before is forgotten.
+// Set makes the timer expire after first, and then periodically. Each further expiry needs the Tick of the previous
+// one. Earlier expiries are forgotten.
 func (t *Timer) Set(first, every time.Duration) error {
 	spec := unix.ItimerSpec{Interval: unix.NsecToTimespec(int64(every)), Value: unix.NsecToTimespec(int64(max(first, 1)))}
 	if err := unix.TimerfdSettime(t.fd, 0, &spec, nil); err != nil {

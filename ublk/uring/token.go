@@ -6,10 +6,9 @@ import "fmt"
 // are dropped and counted, which suits a Cancel whose outcome does not matter.
 type Kind uint8
 
-// Token is what a submission carries as user_data and its completion brings
-// back: kind(8)<<56 | op(8)<<48 | gen(16)<<32 | index(32). Only the kind means
-// something to the Ring; op, generation and index belong to the handler. A
-// generation makes a late completion of an earlier life harmless.
+// Token is what a submission carries as user_data and its completion brings back: kind(8)<<56 | op(8)<<48 | gen(16)<<32
+// | index(32). Only the kind means something to the Ring. Op, generation and index belong to the handler. The
+// generation lets a handler recognise a late completion for an object that has been replaced.
 type Token uint64
 
 // MakeToken packs the four parts.

@@ -79,7 +79,7 @@ func (w *Waker) Wake() {
 	}
 }
 
-// Sleep announces a wait. Look into the mailbox after it, then wait.
+// Sleep announces a wait. The caller then checks the mailbox, and only then waits.
 func (w *Waker) Sleep() { w.sleeping.Store(1) }
 
 // Awake says that the wait is over or was not needed.

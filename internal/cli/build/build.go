@@ -1,4 +1,4 @@
-// Package build says what a program was made of, for --version.
+// Package build has the version and the commit of the running program, for --version.
 package build
 
 import (
@@ -34,7 +34,7 @@ func versionOf(info *debug.BuildInfo) string {
 	return Current
 }
 
-// Revision returns the commit, and when it was made; "" where nobody recorded it.
+// Revision returns the commit and its time. Both are empty if the build has not recorded them.
 func Revision() (revision, at string) {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {

@@ -13,9 +13,9 @@ type Release [3]int
 // Utils is the release of drbd-utils whose commands and output the tools have.
 var Utils = Release{9, 34, 0}
 
-// Module is the release of DRBD's kernel module that urbd stands for, or the one in the variable
-// that drbdadm heeds, too. Before raising it, see to what programs conclude from it:
-// docs/internals/compatibility.md has the list.
+// Module returns the release of DRBD's kernel module that urbd claims to be. The environment variable that drbdadm
+// reads overrides it here too. Other programs enable features by this number, so read the list in
+// docs/internals/compatibility.md before you raise it.
 func Module() Release {
 	if r, ok := ParseRelease(os.Getenv("DRBD_DRIVER_VERSION_OVERRIDE")); ok {
 		return r

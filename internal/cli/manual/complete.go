@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// Complete returns how line, of which word is the last part as the shell cuts it, may go
-// on. What ends an argument has a blank behind it.
+// Complete returns the completions of a command line. word is the last part of the line, as the shell splits it. A
+// completion that ends an argument has a trailing blank.
 func (p *Program) Complete(line, word string) []string {
 	words := strings.Fields(line)
 	last := ""
@@ -16,7 +16,7 @@ func (p *Program) Complete(line, word string) []string {
 	if len(words) == 0 {
 		return nil
 	}
-	known := strings.TrimSuffix(last, word) // the shell keeps what stands before a colon or =
+	known := strings.TrimSuffix(last, word) // The shell keeps what stands before a colon or an equals sign.
 	var out []string
 	for _, c := range p.candidates(words[1:], last) {
 		if strings.HasPrefix(c, last) {
@@ -26,7 +26,7 @@ func (p *Program) Complete(line, word string) []string {
 	return out
 }
 
-// candidates returns what may stand behind words where last has begun.
+// candidates returns the arguments that may follow words and begin with last.
 func (p *Program) candidates(words []string, last string) (all []string) {
 	command := p.commandIn(words)
 	options := p.Options
@@ -79,7 +79,7 @@ func (p *Program) commandIn(words []string) *Command {
 	return nil
 }
 
-// offered is how o is typed, and how with a value.
+// offered returns the ways to type the option, also with each of its known values.
 func (o *Option) offered() (all []string) {
 	if o.Value == "" || o.Maybe {
 		all = append(all, "--"+o.Name+" ")

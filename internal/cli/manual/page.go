@@ -130,8 +130,8 @@ func (r *roff) items(all []Item) {
 	}
 }
 
-// quote keeps man from taking text for its own: backslashes, hyphens that it would make
-// dashes, and lines that begin like a request.
+// quote escapes what roff would interpret: backslashes, hyphens that it would turn into dashes, and lines that begin
+// like a request.
 func quote(text string) string {
 	text = strings.NewReplacer(`\`, `\e`, "-", `\-`).Replace(text)
 	lines := strings.Split(text, "\n")

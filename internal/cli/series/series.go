@@ -1,11 +1,12 @@
-// Package series has one process of a command-line tool do what would take a process for
-// each command line: to start one takes longer than most of them.
+// Package series runs many command lines in one process of a tool, because starting a process takes longer than most
+// commands.
 //
 //	Start(path) ──"path --series"──► Serve, in the tool
 //	Tool.Run    ──a command line──►  what the tool does with it
 //	            ◄──code and output──
 //
-// The two talk in gob over the tool's standard input and output. It ends with its input.
+// The two processes exchange gob over the tool's standard input and output, so the names of the fields of line and End
+// are part of the protocol. The tool ends when its input does.
 package series
 
 import (
@@ -22,26 +23,26 @@ import (
 	"time"
 )
 
-// word is the only argument of a tool that is to serve.
+// word is the only argument of a tool that is to run a series.
 const word = "--series"
 
-// hello is the first that comes from a tool that does.
+// hello is the first output of a tool that can run a series.
 const hello = "urbd-series-1\n"
 
 // line is a command line without the program's name.
 type line struct {
 	Args []string
-	Env  []string // besides that of the process: NAME=VALUE
+	Env  []string // Variables that are added to the environment of the process, as NAME=VALUE.
 }
 
-// End is what became of a command line.
+// End is the result of a command line.
 type End struct {
 	Code     int
 	Out, Err []byte // standard output and error
 }
 
-// Serve does command lines until there are no more and ends the process, if it was
-// started for that. do returns an exit code.
+// Serve returns at once unless the process was started for a series. Otherwise it calls do for each command line, and
+// then ends the process. do returns an exit code.
 func Serve(do func(args []string, out, err io.Writer) int) {
 	if len(os.Args) != 2 || os.Args[1] != word {
 		return
@@ -94,7 +95,7 @@ func setEnv(env []string) (restore func()) {
 	}
 }
 
-// Tool is a process that serves.
+// Tool is a process that runs a series.
 type Tool struct {
 	cmd  *exec.Cmd
 	in   io.WriteCloser
@@ -102,13 +103,13 @@ type Tool struct {
 	to   *gob.Encoder
 }
 
-// patience is how long a tool may take to say hello, and to end.
+// timeout is how long a tool may take to send its hello, and to end.
 const patience = 10 * time.Second
 
-// ErrOther says that the program at a path does not serve.
+// ErrOther says that the program at a path cannot run a series.
 var ErrOther = errors.New("the program does one command line only")
 
-// Start runs the program at path. What it says by itself, as in a crash, goes to stderr.
+// Start starts the program at path. What the program prints outside of a command, as in a crash, goes to stderr.
 func Start(path string, stderr io.Writer) (*Tool, error) {
 	t := &Tool{cmd: exec.Command(path, word)}
 	own := &gate{to: stderr}
@@ -136,8 +137,7 @@ func Start(path string, stderr io.Writer) (*Tool, error) {
 	return t, nil
 }
 
-// gate lets nothing through before it is open: a program that does not know the word says
-// so.
+// gate discards output until it is opened. That hides the usage error of a program which does not know --series.
 type gate struct {
 	open atomic.Bool
 	to   io.Writer
@@ -150,8 +150,7 @@ func (g *gate) Write(b []byte) (int, error) {
 	return g.to.Write(b)
 }
 
-// Run has the tool do a command line. After an error, which is that of ctx or of the
-// process, it has ended.
+// Run has the tool run a command line. An error comes from ctx or from the process, and the tool has ended then.
 func (t *Tool) Run(ctx context.Context, args, env []string) (End, error) {
 	stop := context.AfterFunc(ctx, func() { _ = t.cmd.Process.Kill() })
 	defer stop()
@@ -167,14 +166,14 @@ func (t *Tool) Run(ctx context.Context, args, env []string) (End, error) {
 		return e, nil
 	}
 	if ended := t.Close(); ended != nil {
-		err = ended // it says more
+		err = ended // The way in which the process has ended says more.
 	}
 	return e, err
 }
 
-// Close ends the process, and returns how it did.
+// Close ends the process, and returns the error of its end.
 func (t *Tool) Close() error {
-	_ = t.in.Close() // fails if it ended
+	_ = t.in.Close() // This fails if the process has ended.
 	late := time.AfterFunc(patience, func() { _ = t.cmd.Process.Kill() })
 	defer late.Stop()
 	return t.cmd.Wait()

@@ -1,4 +1,4 @@
-// Package terminal is for programs that say more to a person than to a pipe.
+// Package terminal has questions, wrapped text and a progress line for programs that may run on a terminal.
 package terminal
 
 import (
@@ -19,7 +19,7 @@ func Is(out io.Writer) bool {
 	return err == nil
 }
 
-// Size is in columns and lines; where there is no terminal it is that of an old one.
+// Size returns the columns and lines of the terminal. Without a terminal it returns the classic default size.
 func Size(out io.Writer) (width, height int) {
 	if f, ok := out.(*os.File); ok {
 		if ws, err := unix.IoctlGetWinsize(int(f.Fd()), unix.TIOCGWINSZ); err == nil && ws.Col > 0 {
@@ -29,18 +29,17 @@ func Size(out io.Writer) (width, height int) {
 	return 80, 24
 }
 
-// Line is the last line of a terminal, written anew again and again. Where there is no
-// terminal it is nothing.
+// Line is a progress line that is rewritten in place. Without a terminal it prints nothing.
 type Line struct {
 	out  io.Writer
 	on   bool
 	last string
 }
 
-// NewLine returns an empty one. Set it to "" before anything else is written to out.
+// NewLine returns an empty Line. Set it to "" before anything else is written to out.
 func NewLine(out io.Writer) *Line { return &Line{out: out, on: Is(out)} }
 
-// Set replaces what the line says; what is too long for it is cut.
+// Set replaces the text of the line, and cuts a text that is too long.
 func (l *Line) Set(text string) {
 	if !l.on || text == l.last {
 		return

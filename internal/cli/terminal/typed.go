@@ -12,10 +12,10 @@ import (
 	"github.com/urbd/urbd/internal/proc/procfs"
 )
 
-// Typed reports whether a person has typed this program's command at an interactive shell, and can
-// answer a question on in. A terminal alone does not tell: a script inherits that of whoever runs
-// it. So the parent, or the parent of sudo, has to be a shell that reads its commands from a terminal
-// and has made a job of this one. In doubt the answer is no.
+// Typed reports whether a person has typed this program's command at an interactive shell, and can answer a question on
+// in. A terminal alone does not tell, because a script inherits the terminal of whoever runs it. So the parent, or the
+// parent of sudo, has to be a shell that reads its commands from a terminal and has made a job of this process. If that
+// cannot be established, Typed returns false.
 func Typed(in io.Reader) bool {
 	f, ok := in.(*os.File)
 	if !ok {

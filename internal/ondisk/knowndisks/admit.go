@@ -164,8 +164,8 @@ func newStamp() uint64 {
 	return binary.BigEndian.Uint64(b[:])>>1 | 1
 }
 
-// sortOut finds the notes of other volumes that the attach makes wrong. It returns true if a note remains that has the
-// candidate's stamp.
+// findObsoleteNotes finds the notes of other volumes that the attach makes wrong. It returns true if a note remains
+// that has the candidate's stamp.
 func (a *Admission) sortOut(j *judge) (stampIsShared bool) {
 	for _, n := range j.others {
 		isAway := !j.HasDisk(n.volume)
@@ -195,7 +195,7 @@ func (a *Admission) Remember() error {
 	return errors.Join(append(errs, a.book.write(a.note))...)
 }
 
-// judge compares a candidate with the notes.
+// checker compares a candidate with the notes.
 type judge struct {
 	*Candidate
 	now      *note   // The note that the candidate would get.

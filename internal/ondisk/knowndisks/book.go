@@ -55,10 +55,10 @@ type Book struct {
 	varLib string
 
 	mu sync.Mutex
-	// all has every note, so that the first attaches of a thousand volumes need not read a million files. It is nil
-	// until a disk comes that is not as its volume's note says.
+	// all caches every note, so that the first attaches of a thousand volumes need not read a million files. It is nil
+	// until a disk comes that does not match its volume's note.
 	all   map[Volume]*note
-	allAt time.Time // What kept.LastRename has said before all was read.
+	allAt time.Time // What statefile.LastRename returned before all was read.
 }
 
 // Open returns the book in a node's state directory. It reads and makes nothing yet.
@@ -70,7 +70,7 @@ func (b *Book) file(v Volume) string {
 
 var noteFile = stored.Kind{IsPrivate: true, Next: "If the volume has its right disk attached, remove the file. Otherwise the next attach is refused"}
 
-// read returns the note of a volume, or nil if there is none in sight.
+// read returns the note of a volume, or nil if none can be found.
 func (b *Book) read(v Volume) *note {
 	n := &note{volume: v}
 	err := noteFile.Read(b.file(v), n)
@@ -115,7 +115,8 @@ func (b *Book) readAll() {
 	}
 }
 
-// Reread says that this process has renamed notes. Two renames may come too soon after each other for kept.LastRename.
+// Reread drops the cache after this process has renamed notes. Two renames may be too close in time for
+// statefile.LastRename to tell them apart.
 func (b *Book) Reread() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -154,7 +155,7 @@ func (b *Book) write(n note) error {
 	return nil
 }
 
-// makeDir lets everybody see which notes there are, which noteFile would not.
+// makeDir makes the folder so that everybody may list it. noteFile would make a private one.
 func (b *Book) makeDir() error {
 	dir := kept.Disk.Folder(b.varLib)
 	if _, err := os.Stat(dir); err == nil {
@@ -197,8 +198,8 @@ func (b *Book) NoteSectors(v Volume, sectors uint64) error {
 	return b.write(*n)
 }
 
-// NoteUse remembers the size of a volume whose disk stays attached, and the bytes at which the latest writes began, the
-// newest first. A later Sample includes those places, also if it is another daemon's.
+// NoteUse remembers the size of a volume whose disk stays attached, and the offsets of the latest writes, the newest
+// first. A later Sample includes those offsets, also in another daemon.
 func (b *Book) NoteUse(v Volume, sectors uint64, written []uint64) error {
 	n := b.read(v)
 	if n == nil || n.damage != nil {

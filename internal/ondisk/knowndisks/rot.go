@@ -7,16 +7,18 @@ import (
 	"github.com/urbd/urbd/replication/checksum"
 )
 
-// This file tells one rotten block from the writes of a direct mount. The disk's checksums name the blocks that have changed,
-// and they keep such a block from being served after the attach.
+// This file tells one corrupt block from the writes of a direct mount. The disk's checksums name the blocks that have
+// changed, and they keep such a block from being served after the attach.
 
 // extent is the range of a sample, in bytes.
 type extent struct{ from, end uint64 }
 
-// superblocks are the blocks behind a head of which a mount may change only one: that of most file systems, of JFS, and of Btrfs.
+// superblocks are the offsets, from the start of a file system, of the blocks that may be the only one which a mount
+// changes: the superblock of most file systems, of JFS, and of Btrfs.
 var superblocks = []uint64{0, 32 << 10, 64 << 10}
 
-// isRot reports whether all changed samples are explained by one block that no mount would have written. The disk has checksums.
+// isOneCorruptBlock reports whether all changed samples are explained by one block that no mount would have written.
+// The disk must have checksums.
 func (j *judge) isRot(changed []extent) bool {
 	sums := j.MetaData.StoredSums()
 	var all []uint64
@@ -30,7 +32,8 @@ func (j *judge) isRot(changed []extent) bool {
 	return len(slices.Compact(all)) == 1 && !j.mayBeSuperblock(all[0])
 }
 
-// misfitsIn returns the blocks for which the checksums do not vouch. A sample lies within one page of them.
+// mismatchesIn returns the blocks of a range that have no matching checksum. A sample lies within one page of
+// checksums.
 func (j *judge) misfitsIn(sums *checksum.Plan, e extent) (misfits []uint64, ok bool) {
 	page := sums.StoredPage(e.from, func(block []byte, at uint64) bool {
 		_, err := j.Disk.ReadAt(block, int64(at))

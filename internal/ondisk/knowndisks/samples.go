@@ -15,7 +15,7 @@ import (
 const (
 	sampleBytes   = 4096
 	spreadSamples = 16 // They lie at equal distances, from the first block on.
-	maxWritten    = 32 // So many places of the latest writes are kept and sampled.
+	maxWritten    = 32 // So many offsets of the latest writes are kept and sampled.
 	headBytes     = 128 << 10
 )
 
@@ -48,8 +48,8 @@ func useOf(f *mdfile.File) use {
 type metaState struct {
 	Generation uint64
 	Tally      actlog.Tally
-	// Connected has a bit for each peer. Writes to hot extents do not raise the tally, so this is what tells a
-	// snapshot of a running volume from the meta data that 'down' has left.
+	// Connected has a bit for each peer. Writes to hot extents do not raise the activity log's sequence number, so this
+	// field tells a snapshot of a running volume from the meta data that 'down' has left.
 	Connected uint32
 }
 
@@ -88,7 +88,7 @@ func takeSamples(disk io.ReaderAt, size uint64, written []uint64) ([]sample, err
 	return samplesAt(disk, size, slices.Compact(places), sampleBytes)
 }
 
-// samplesAt reads at those of the sorted places that lie within the first size bytes of a disk.
+// samplesAt reads at those of the sorted offsets that lie within the first size bytes of a disk.
 func samplesAt(disk io.ReaderAt, size uint64, places []uint64, length int) ([]sample, error) {
 	samples := []sample{}
 	for _, at := range places {
@@ -104,7 +104,7 @@ func samplesAt(disk io.ReaderAt, size uint64, places []uint64, length int) ([]sa
 	return samples, nil
 }
 
-// latestPlaces joins two lists of written places, which both have the newest first, and drops the oldest.
+// latestOffsets joins two lists of written offsets, which both have the newest first, and drops the oldest.
 func latestPlaces(newer, older []uint64) (places []uint64) {
 	for _, at := range slices.Concat(newer, older) {
 		if at &^= sampleBytes - 1; len(places) < maxWritten && !slices.Contains(places, at) {
@@ -114,7 +114,7 @@ func latestPlaces(newer, older []uint64) (places []uint64) {
 	return places
 }
 
-// likeness is how a disk compares with samples.
+// sampleMatch is the result of comparing a disk with samples.
 type likeness int
 
 const (

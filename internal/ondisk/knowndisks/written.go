@@ -16,8 +16,8 @@ func (j *judge) hasFinalSamples(n *note) bool {
 		n.Contents.Use == useOf(j.MetaData)
 }
 
-// checkSamples refuses a disk whose samples have changed. accept-disk overrules that only for a disk with checksums, whose
-// changed blocks are then mended like rot. Any other disk would go on differing from its peers.
+// checkSamples refuses a disk whose samples have changed. accept-disk overrules that only for a disk with checksums,
+// whose changed blocks are then repaired like any corruption. Any other disk would go on differing from its peers.
 func (j *judge) checkSamples(n *note, isAccepted bool) error {
 	if j.MetaData.Super.CurrentUUID&^1 == md.JustCreated {
 		return nil // The disk is no copy of anything yet, so it may be given its first data directly.
@@ -28,7 +28,7 @@ func (j *judge) checkSamples(n *note, isAccepted bool) error {
 	var changed []extent
 	for size, samples := range map[int][]sample{headBytes: n.Contents.Heads, sampleBytes: n.Contents.Samples} {
 		for _, then := range samples {
-			if now, err := takeSample(j.Disk, then.At, size); err == nil && now != then { // A bad sector is mended after the attach.
+			if now, err := takeSample(j.Disk, then.At, size); err == nil && now != then { // A bad sector is repaired after the attach.
 				changed = append(changed, extent{then.At, then.At + uint64(size)})
 			}
 		}

@@ -60,8 +60,8 @@ func Open(home *kept.Home) (*Book, error) {
 	return b, err
 }
 
-// ExcusesSecret reports whether the resource lets a peer in that cannot be asked for the shared-secret. Only a file of
-// release 0.6 says so, for a resource that had such peers under 0.5. An upgrade must not part such nodes.
+// WaivesSecret reports whether the resource admits a peer that cannot be asked for the shared-secret. Only a file of
+// release 0.6 says so, for a resource that had such peers under 0.5. An upgrade must not disconnect such nodes.
 func (b *Book) ExcusesSecret() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -78,7 +78,8 @@ func (b *Book) NodeIDs() (set uint32) {
 	return set | b.pages.Lost
 }
 
-// IsLost reports whether the key of a peer may have been in a file that could not be read. No machine is taken for that peer.
+// IsLost reports whether the key of a peer may have been in a file that could not be read. No machine is accepted as
+// that peer then.
 func (b *Book) IsLost(nodeID uint32) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -15,7 +15,7 @@ import (
 	"github.com/urbd/urbd/internal/stored"
 )
 
-// patience is how long anybody waits for a file, because a file system may hang.
+// fileTimeout is how long anybody waits for a file, because a file system may hang.
 const patience = 2 * time.Second
 
 var (
@@ -36,7 +36,7 @@ type OwnKey struct {
 
 	mu      sync.Mutex
 	key     ed25519.PrivateKey
-	looking context.Context // It is nil unless the files are being looked at, and ends when nobody is to wait for that.
+	looking context.Context // It is nil unless the files are being checked. It ends when the check does, or after fileTimeout.
 }
 
 // Await reads the key, and makes or restores its file if that is missing. If that takes long, it goes on after Await.
@@ -49,8 +49,8 @@ func (k *OwnKey) Await(ctx context.Context) {
 	}
 }
 
-// Latest returns the key without waiting, or nil if there is none so far. It also has the files looked at again, so a node
-// whose folder was slow, unreadable or not yet mounted has its key at a later call.
+// Latest returns the key without waiting, or nil if there is none so far. It also starts a check of the files, so a
+// node whose folder was slow, unreadable or not yet mounted has its key at a later call.
 func (k *OwnKey) Latest() ed25519.PrivateKey {
 	key, _ := k.beginLook()
 	return key
@@ -66,7 +66,7 @@ func (k *OwnKey) WriteBack() error {
 	}
 	for looks := 0; ; looks++ {
 		_, err := readKey(keyFile, kept.NodeKey.Path(k.Roots[kept.VarLib]))
-		if err == nil || looks == 2 { // The first look may have begun before the loss.
+		if err == nil || looks == 2 { // The first check may have begun before the loss.
 			return err
 		}
 		k.Await(context.Background())
@@ -85,7 +85,8 @@ func PublicKey(roots kept.Roots) ed25519.PublicKey {
 	return key.Public().(ed25519.PublicKey)
 }
 
-// beginLook returns the key that is known now, and the look that is under way. That is nil if the daemon has no folder.
+// beginCheck returns the key that is known now, and the context of the check that is under way. That is nil if the
+// daemon has no folder.
 func (k *OwnKey) beginLook() (ed25519.PrivateKey, context.Context) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

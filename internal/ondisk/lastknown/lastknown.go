@@ -1,6 +1,5 @@
-// Package lastknown notes how large a device was when its internal meta data were
-// last seen at its end. After the device has grown they are found there, and
-// nobody takes it for a device without.
+// Package lastknown records how large a device was when its internal meta data were last seen at its end. After the
+// device has grown, the meta data are found at that old end, so that nobody takes the device for a blank one.
 //
 //	daemon, urbdmeta: attach, resize, create-md ... -> Note.Write
 //	daemon, urbdmeta: nothing at the end of the device -> Read -> Note.Find -> File.Move
@@ -27,11 +26,11 @@ import (
 type Note struct {
 	Size   uint64 // bytes
 	Device string
-	UUID   uint64 // of the device, 0: had none
+	UUID   uint64 // The device UUID, or 0 if the meta data had none.
 }
 
-// Of returns the note about f on device. Only internal meta data are in a place
-// that moves: ok is false for others.
+// Of returns the note about the meta data f on a device. ok is false for external meta data, whose position does not
+// depend on the size.
 func Of(f *mdfile.File, device string) (n Note, ok bool) {
 	return Note{f.Capacity, device, f.Super.DeviceUUID}, f.Placement == md.Internal || f.Placement == md.FlexInternal
 }
@@ -80,8 +79,9 @@ func Read(minor int, dirs ...string) (n Note, _ error) {
 	return n, fs.ErrNotExist
 }
 
-// WithoutNote returns why, which says that a device has no meta data at its end, after Read has failed with noNote.
-// It adds a note that was refused, so that nobody takes a device that has grown for a blank one.
+// WithoutNote returns the error for a device that has no meta data at its end (why) and whose note could not be read
+// (noNote). If the note is damaged, the error says so, because the device may have grown and must not be taken for a
+// blank one.
 func WithoutNote(why, noNote error) error {
 	bad, ok := errors.AsType[*md.Error](why)
 	if !ok || !stored.IsRefused(noNote) {
@@ -92,17 +92,16 @@ func WithoutNote(why, noNote error) error {
 	return &withNote
 }
 
-// UUIDError: the meta data at the noted place are of another device.
+// A UUIDError says that the meta data at the noted position belong to another device.
 type UUIDError struct{ Noted, Found uint64 }
 
 func (e *UUIDError) Error() string {
 	return fmt.Sprintf("Last known and found uuid differ!?\n%016X != %016X", e.Noted, e.Found)
 }
 
-// Find returns the meta data of p, the place on device where none are, from where
-// n says that the device ended. why is the error that said so; it is returned
-// where the note knows no better. Of a device that is smaller than noted the end
-// is cut off: that is an *md.Error, Shrunk.
+// Find looks for the meta data at the position where the note says that the device ended. p is the present position,
+// which has none, and why is the error that said so. Find returns why if the note does not help. A device that is
+// smaller than noted has lost its end, and Find returns an *md.Error of the kind Shrunk.
 func (n Note) Find(p mdfile.Place, device string, why error) (*mdfile.File, error) {
 	bad, isBad := errors.AsType[*md.Error](why)
 	if !isBad || bad.Problem == md.UnknownFeature || p.Placement != md.Internal && p.Placement != md.FlexInternal {

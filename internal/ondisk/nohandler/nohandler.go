@@ -46,8 +46,8 @@ func stampOf(path string) (stamp, error) {
 	return stamp{st.Dev, st.Ino, st.Ctim.Nano()}, err
 }
 
-// young reports whether a further change could still get the same stamp. File systems take their times
-// from a clock that ticks every 10 ms at worst, and some keep only whole seconds.
+// young reports whether a further change could still get the same stamp. File systems take their times from a clock
+// that ticks every 10 ms at worst, and some keep only whole seconds.
 func (s stamp) young() bool {
 	step := 20 * time.Millisecond
 	if s.Changed%int64(time.Second) == 0 {

@@ -1,5 +1,5 @@
-// Package signature recognises file systems and their like by the start of a
-// device, so that meta data are not written over them.
+// Package signature recognises file systems and similar formats by the start of a device, so that meta data are not
+// written over them.
 package signature
 
 import (
@@ -11,14 +11,14 @@ import (
 
 // Signature is what was recognised at the start of a device.
 type Signature struct {
-	Name  string // as drbdmeta calls it
-	Bytes uint64 // size of its data area, 0 not known
+	Name  string // The name that drbdmeta uses.
+	Bytes uint64 // The size of its data area, or 0 if that is not known.
 	// Sector is the largest sector, in bytes, of a disk on which it can be used. It is 0 if that is not known.
 	Sector uint32
-	Known  bool // it is more than "some data"
+	Known  bool // The format was recognised, and is not just "some data".
 }
 
-// looked is how much of the start of a device is looked at, in bytes.
+// probeBytes is how much of the start of a device is read.
 const looked = 72 << 10
 
 // Read recognises what is on a device of size bytes. ok is false if its start is
@@ -49,7 +49,7 @@ func ext(b []byte) (Signature, bool) {
 		return Signature{}, false
 	}
 	blocks := uint64(le.Uint32(b[at+4:]))
-	if le.Uint32(b[at+96:])&0x80 != 0 { // 64bit: the high half counts
+	if le.Uint32(b[at+96:])&0x80 != 0 { // With the feature 64bit, the high half of the block count is valid.
 		blocks |= uint64(le.Uint32(b[at+336:])) << 32
 	}
 	name := "ext2 filesystem"

@@ -9,36 +9,39 @@ import (
 	"strings"
 )
 
-// This file keeps what a node has seen of each vote and each disk of a volume, beside its vote:
+// This file stores a node's high-water marks beside its vote. They are the newest that the node has seen of each vote
+// and each disk of a volume, and reveal a peer that was rolled back.
 //
 //	/var/lib/urbd/votes/RESOURCE/NODE-ID.VOLUME.seen
 //
-// No earlier release reads or writes that file, so it is still true after a step back to one. All numbers are big-endian.
+// A release that does not know the file neither reads nor writes it, so it is still true after a downgrade. All numbers
+// are big-endian.
 //
 //	bytes 0 to 7      "urbdseen"
 //	bytes 8 and 9     the version of this format, 1
-//	bytes 10 and 11   the length of the sightings
-//	from byte 12      the sightings, and then zeroes
+//	bytes 10 and 11   the length of the marks
+//	from byte 12      the marks, and then zeroes
 //	the last 4 bytes  the CRC-32C of all bytes before them
 //
-// The file has whole sectors. One sector is enough for 12 nodes, and is overwritten in place. A longer file is replaced.
+// The file has whole sectors. One sector is enough for 12 nodes, and is overwritten in place. A longer file is
+// replaced.
 
 const (
 	sightingsMagic  = "urbdseen"
 	sightingsSuffix = ".seen"
 )
 
-// SightingsFile returns the name of the file with the sightings that belong to the vote in the given file.
+// HighWaterFile returns the name of the file with the high-water marks that belong to the vote in the given file.
 func SightingsFile(vote string) string { return vote + sightingsSuffix }
 
-// GenerationFile returns the name of the file with the newest generation that a node without a record has seen in use. It
-// has the same format, and the functions for sightings load and store it.
+// GenerationFile returns the name of the file with the newest generation that a node without a record has seen in use.
+// It has the format of the high-water marks, so LoadHighWater and StoreHighWater serve it too.
 func GenerationFile(vote string) string { return SightingsFile(vote) + "-generation" }
 
-// IsSightings reports whether a file in the directory of a resource has sightings, and no vote.
+// IsHighWater reports whether a file in the directory of a resource has high-water marks, and no vote.
 func IsSightings(name string) bool { return strings.Contains(name, sightingsSuffix) }
 
-// LoadSightings is Load for a file of sightings.
+// LoadHighWater is Load for a file of high-water marks.
 func LoadSightings(file string) ([]byte, error) { return load(file, decodeSightings) }
 
 func decodeSightings(b []byte) ([]byte, error) {
@@ -52,7 +55,7 @@ func decodeSightings(b []byte) ([]byte, error) {
 	return b[dataAt:][:be.Uint16(b[10:])], nil
 }
 
-// StoreSightings is Store for a file of sightings.
+// StoreHighWater is Store for a file of high-water marks.
 func StoreSightings(ctx context.Context, file string, sightings []byte) error {
 	b := make([]byte, (dataAt+len(sightings)+crc32.Size+size-1)/size*size)
 	end := len(b) - crc32.Size

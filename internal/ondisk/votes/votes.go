@@ -65,8 +65,8 @@ func Load(file string) ([]byte, error) { return load(file, decodeVote) }
 
 var voteFile = stored.Kind{Limit: spareSize, Next: "It counts as lost when the resource comes up, and is learnt again from the peers. So keep them up when you next restart this node"}
 
-// Check returns the errors of a vote's file and of its sightings. Unlike Load it changes nothing, and waits for no store.
-// So it reads a file again before it calls it damaged.
+// Check returns the errors of a vote's file and of its high-water marks. Unlike Load it changes nothing, and waits for
+// no store. So it reads a file a second time before it reports damage.
 func Check(file string) []error {
 	check := func(file string, decode func([]byte) ([]byte, error)) error {
 		b, err := voteFile.ReadBytes(file)

@@ -1,10 +1,10 @@
-// Package hold keeps open files while the process that has them is replaced by another.
+// Package hold keeps file descriptors open while the process that owns them is replaced by another.
 //
 //	old process --Give--> a socket pair, which nobody reads
 //	                         | its other end
 //	                      holder process (Serve) <--Take-- new process, which reads it
 //
-// It needs neither of the two to know the other, or to live at the same time.
+// The old process and the new one need not know each other, or run at the same time.
 package hold
 
 import (
@@ -21,18 +21,17 @@ import (
 	"github.com/urbd/urbd/internal/unixsock"
 )
 
-// Holder is a process that keeps what it is given.
+// Holder is a process that keeps the descriptors which it is given.
 type Holder struct {
 	path string
 	conn *net.UnixConn
 	cmd  *exec.Cmd
 }
 
-// startPatience is how long a holder may take to be there.
+// startTimeout is how long a holder may take to start.
 const startPatience = 5 * time.Second
 
-// Start starts a process by a command that ends up in Serve. What it holds can be had
-// at path, where nobody else holds anything.
+// Start starts a holder with a command that calls Serve. The holder listens at path, where no other holder may be.
 func Start(path string, command ...string) (*Holder, error) {
 	fds, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_SEQPACKET|syscall.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -52,7 +51,7 @@ func Start(path string, command ...string) (*Holder, error) {
 }
 
 func (h *Holder) start(held *os.File, command []string) error {
-	_ = os.Remove(h.path) // if it can't be, the next line says so
+	_ = os.Remove(h.path) // If this fails, the next line says so.
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: h.path, Net: "unix"})
 	if err != nil {
 		return err
@@ -72,11 +71,11 @@ func (h *Holder) start(held *os.File, command []string) error {
 	h.cmd = exec.Command(command[0], command[1:]...)
 	h.cmd.Stdin, h.cmd.Stdout, h.cmd.Stderr, h.cmd.Dir, h.cmd.ExtraFiles = held, out, os.Stderr, "/", []*os.File{door}
 	err = h.cmd.Start()
-	_ = out.Close() // the child has it
+	_ = out.Close() // The child has its own descriptor.
 	if err != nil {
 		return err
 	}
-	go func() { _ = h.cmd.Wait() }() // it may outlive us
+	go func() { _ = h.cmd.Wait() }() // The holder may outlive this process.
 	if err := ready.SetReadDeadline(time.Now().Add(startPatience)); err != nil {
 		return err
 	}
@@ -87,11 +86,11 @@ func (h *Holder) start(held *os.File, command []string) error {
 	return err
 }
 
-// atOnce is how many files go with a message: the kernel takes 253.
+// atOnce is how many descriptors go with one message. The kernel takes up to 253.
 const atOnce = 250
 
-// Give hands over copies of the files, and what the next process has to know of them.
-// Nothing can be added.
+// Give hands over duplicates of the descriptors, and the state that the next process needs to use them. It can be
+// called only once.
 func (h *Holder) Give(state []byte, fds []int) error {
 	defer h.conn.Close()
 	f, err := os.CreateTemp(filepath.Dir(h.path), ".held-")
@@ -113,15 +112,15 @@ func (h *Holder) Give(state []byte, fds []int) error {
 	return nil
 }
 
-// End ends a holder that nobody is to ask.
+// End ends a holder whose descriptors nobody is going to take.
 func (h *Holder) End() {
 	_ = h.cmd.Process.Kill()
 	_ = h.conn.Close()
 	_ = os.Remove(h.path)
 }
 
-// Serve is the holder's main: standard input is what it holds, descriptor 3 where it is
-// asked. It ends when it has given that away, or nobody can ask any more.
+// Serve is the main function of the holder. Its standard input is the socket with the descriptors, and descriptor 3 is
+// the listener. It returns when it has passed that socket on, or when the listener's path is removed.
 func Serve() error {
 	l, err := net.FileListener(os.NewFile(3, "door"))
 	if err != nil {
@@ -135,7 +134,7 @@ func Serve() error {
 	for {
 		c, err := l.(*net.UnixListener).AcceptUnix()
 		if errors.Is(err, net.ErrClosed) {
-			return nil // nobody can ask
+			return nil // The listener is closed, so nobody can ask any more.
 		}
 		if err != nil {
 			return err
@@ -144,17 +143,16 @@ func Serve() error {
 			_, _, err = c.WriteMsgUnix([]byte{0}, syscall.UnixRights(0), nil)
 			return errors.Join(err, c.Close())
 		}
-		_ = c.Close() // nobody that we know
+		_ = c.Close() // This client gets nothing.
 	}
 }
 
-// closeWithPath closes a listener when its path is removed. Where the kernel can't tell, it
-// stays.
+// closeWithPath closes a listener when its path is removed. Without inotify, the listener stays open.
 func closeWithPath(l net.Listener) {
 	path := l.Addr().String()
 	fd, err := syscall.InotifyInit1(syscall.IN_CLOEXEC)
 	if err == nil {
-		_, err = syscall.InotifyAddWatch(fd, path, syscall.IN_ATTRIB) // its count of links changes
+		_, err = syscall.InotifyAddWatch(fd, path, syscall.IN_ATTRIB) // A removal changes the count of links.
 	}
 	if err != nil {
 		return
@@ -172,11 +170,11 @@ func closeWithPath(l net.Listener) {
 	}()
 }
 
-// takePatience is how long a holder may take to answer.
+// takeTimeout is how long a holder may take to answer.
 const takePatience = 5 * time.Second
 
-// Take returns what is held at path, nothing if there is no holder. Each file is the
-// caller's to close.
+// Take returns the state and the files of the holder at path, or nothing if there is no holder. The caller has to close
+// the files.
 func Take(path string) (state []byte, files []*os.File, err error) {
 	c, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: path, Net: "unix"})
 	if errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED) {

@@ -1,5 +1,5 @@
-// Package memory tells how much more this process can have. The kernel grants any mapping, and
-// kills somebody when it is used.
+// Package memory tells how much more memory this process can use. A failed allocation would not tell, because the
+// kernel overcommits, and kills a process when the memory runs out.
 package memory
 
 import (
@@ -10,12 +10,12 @@ import (
 	"strings"
 )
 
-// Available returns the bytes that the machine and the control groups of this process leave it,
-// caches and swap counted as free. What can't be read below root is no limit.
+// Available returns the bytes that the machine and the control groups of this process leave it. Caches and swap count
+// as free. A limit that cannot be read below root is ignored.
 func Available(root fs.FS) int64 {
 	left, info := int64(math.MaxInt64), read(root, "proc/meminfo")
 	if strings.Contains(info, "MemAvailable:") {
-		arc := read(root, "proc/spl/kstat/zfs/arcstats") // a cache that the kernel counts as used
+		arc := read(root, "proc/spl/kstat/zfs/arcstats") // The kernel counts ZFS's cache as used.
 		left = (figure(info, "MemAvailable:")+figure(info, "SwapFree:"))<<10 + max(figure(arc, "size")-figure(arc, "c_min"), 0)
 	}
 	for dir, limit := range groupLimits(root) {

@@ -1,5 +1,6 @@
-// Package shell keeps the passwords in an administrator's line of the shell from other users. Handlers and the check of a
-// service are such lines. No pattern tells a password from another argument, so all but the names of the program and of its variables counts as secret.
+// Package shell keeps the passwords in an administrator's shell command, such as a handler or the check of a service,
+// from other users. No pattern tells a password from another argument, so everything except the names of the program
+// and of its variables counts as secret.
 package shell
 
 import (
@@ -29,7 +30,8 @@ var programName = pattern.Lazy(`^[\w./+-]+$`)
 // onlySwitches matches arguments such as "-q -v", which have no room for a password.
 var onlySwitches = pattern.Lazy(`^(?: *-[A-Za-z](?: |$))*$`)
 
-// split returns the matches of assignment at the beginning of a line, and what follows them. program is empty if it is in doubt.
+// split returns the matches of assignment at the beginning of a line, and what follows them. program is empty if it
+// cannot be told for certain.
 func split(line string) (assignments [][]string, program, arguments string) {
 	line = strings.TrimSpace(line)
 	for found := assignment().FindStringSubmatch(line); found != nil; found = assignment().FindStringSubmatch(line) {

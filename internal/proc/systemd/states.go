@@ -65,7 +65,8 @@ func StartedButNotEnabled(pattern string) map[string]bool {
 	})
 }
 
-// glance collects units for a report that must not wait for systemd, and that a machine without systemd makes too.
+// collectBestEffort collects units for a report that must not wait for systemd, and that a machine without systemd
+// makes too.
 func glance(collect func(context.Context, *Conn, map[string]bool) error) map[string]bool {
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
 	defer cancel()

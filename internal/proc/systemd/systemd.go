@@ -17,9 +17,10 @@ import (
 type Conn = dbus.Conn
 
 const (
-	// questionPatience limits a question to systemd, which answers none while it reloads.
+	// queryTimeout limits a query to systemd, which answers none while it reloads.
 	questionPatience = 20 * time.Second
-	// orderPatience is how long systemd may take to accept an order, or to reload. It is systemctl's limit for a reload.
+	// commandTimeout is how long systemd may take to accept a command, or to reload. It is systemctl's limit for a
+	// reload.
 	orderPatience = 3 * time.Minute
 )
 
@@ -56,8 +57,9 @@ func Ask(ctx context.Context, ask func(context.Context, *Conn) error) error {
 	return nil
 }
 
-// order names what was asked in its error. It ends the connection if systemd has not accepted the order in time.
-// give calls accepted before it waits for a job, because the unit's file limits that wait.
+// runCommand calls give with a connection, and adds what was asked to its error. It ends the connection if systemd has
+// not accepted the command in time. give calls accepted before it waits for a job, because the unit's own timeouts
+// limit that wait.
 func order(ctx context.Context, what string, give func(ctx context.Context, conn *Conn, accepted func() bool) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

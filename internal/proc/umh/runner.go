@@ -16,12 +16,12 @@ import (
 	"github.com/urbd/urbd/internal/pause"
 )
 
-// Runner starts helpers.
+// Runner runs programs through helper processes.
 type Runner struct {
-	Socket string   // where systemd starts one for each connection
-	Self   []string // the command of a child that ends up in Serve(os.Stdin)
+	Socket string   // The socket at which systemd starts a helper for each connection.
+	Self   []string // The command of a child process that calls Serve(os.Stdin).
 
-	patience time.Duration // for tests; 0 means helperPatience
+	patience time.Duration // Tests set it. Zero stands for helperTimeout.
 }
 
 const (
@@ -72,9 +72,9 @@ func repeat(attempt func(*Call) (End, error), c *Call) (End, error) {
 	}
 }
 
-// bySystemd has systemd start the helper. That systemd accepts a connection promises
-// nothing: it closes the connection if the socket's unit is about to be stopped or has too
-// many connections, and keeps it without a helper while it is stuck itself.
+// bySystemd has systemd start the helper. An accepted connection does not mean that a helper runs. systemd closes the
+// connection if the socket's unit is about to be stopped or has too many connections, and leaves it without a helper
+// while systemd itself is stuck.
 func (r *Runner) bySystemd(c *Call) (End, error) {
 	conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: r.Socket, Net: "unix"})
 	if errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED) {
@@ -118,7 +118,7 @@ func awaitReader(conn *net.UnixConn, patience time.Duration) error {
 	return errNoService
 }
 
-// byChild has a process of our own be the helper. It has no more rights than the daemon.
+// byChild starts the helper as a child process, which has no more rights than the daemon.
 func (r *Runner) byChild(c *Call) (End, error) {
 	fds, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -141,7 +141,7 @@ func (r *Runner) byChild(c *Call) (End, error) {
 	}
 	end, err := talk(conn, c)
 	_ = conn.Close()
-	if died := cmd.Wait(); err != nil { // an answer counts, whatever became of the helper afterwards
+	if died := cmd.Wait(); err != nil { // An answer counts, whatever became of the helper afterwards.
 		err = errors.Join(err, died)
 	}
 	return end, err

@@ -1,14 +1,13 @@
-// Package umh runs programs for the daemon as the kernel's usermode helper does: as
-// ordinary processes of root, not as children that share what the daemon is.
+// Package umh runs programs for the daemon as the kernel's usermode helper does: as ordinary processes of root, which
+// do not inherit the daemon's sandbox and its privileges in memory management.
 //
 //	daemon                      helper process (Serve)
-//	Runner.Run  --the call-->   sheds what it inherited, runs the program
+//	Runner.Run  --the call-->   resets what it has inherited, runs the program
 //	            <--its end--
 //
-// The two talk over a socket, one JSON value each. The helper is a process that systemd
-// starts for each connection to Runner.Socket, or a child of the daemon where systemd
-// starts none. Daemon and helper may be of different versions, since a package is
-// replaced while its daemon runs.
+// The two talk over a socket, one JSON value each. The helper is a process that systemd starts for each connection to
+// Runner.Socket, or a child of the daemon where systemd starts none. Daemon and helper may be of different versions,
+// since a package is replaced while its daemon runs.
 package umh
 
 import (
@@ -41,8 +40,8 @@ type End struct {
 	Err    string `json:",omitempty"` // why it could not be run
 }
 
-// Serve is the helper process's main: one call from the socket in, and its end. A daemon
-// that has gone meanwhile ends nothing.
+// Serve is the main function of the helper process. It reads one call from the socket in, runs it, and writes how it
+// has ended. The program goes on if the daemon dies meanwhile.
 func Serve(in *os.File) error {
 	conn, err := net.FileConn(in)
 	if err != nil {
@@ -62,7 +61,7 @@ func Serve(in *os.File) error {
 func (c *Call) run() (end End) {
 	cmd := exec.Command(c.Args[0], c.Args[1:]...)
 	cmd.Env, cmd.Dir = c.Env, "/"
-	cmd.WaitDelay = time.Second // what it leaves running may keep its output open
+	cmd.WaitDelay = time.Second // A process that the program leaves running may keep its output open.
 	out, err := cmd.CombinedOutput()
 	end.Output = strings.TrimSpace(string(out))
 	exit, hasExited := errors.AsType[*exec.ExitError](err)
@@ -78,8 +77,8 @@ func (c *Call) run() (end End) {
 	return end
 }
 
-// shed takes from this process what the daemon is for the sake of its disks: a handler
-// may be killed for memory, and may write to them to get some.
+// resetInherited undoes the settings that protect the daemon under memory pressure. Unlike the daemon, a handler may be
+// killed for memory, and may wait for writeback to our devices.
 func shed() error {
 	const prSetIOFlusher, prGetIOFlusher = 57, 58
 	syscall.Umask(0o022)

@@ -15,7 +15,7 @@ import (
 	"github.com/urbd/urbd/internal/stored"
 )
 
-// Damage does to the file at path what OneByte and Intruders do.
+// Damage runs OneByte and ForeignFiles on the file at path.
 func Damage[T any](t *testing.T, path string, read func() (T, error)) {
 	t.Helper()
 	OneByte(t, path, read)
@@ -57,8 +57,8 @@ func isRefusalOf(path string, err error) bool {
 	return stored.IsRefused(err) && strings.Contains(err.Error(), path)
 }
 
-// Intruders puts what no program has written in the place of the file at path. read has to refuse each by name.
-// The file is whole again afterwards.
+// ForeignFiles replaces the file at path with things that urbd has not written. read has to refuse each by name. The
+// file is whole again afterwards.
 func Intruders[T any](t *testing.T, path string, read func() (T, error)) {
 	t.Helper()
 	whole, err := os.ReadFile(path)

@@ -10,8 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// port is below those that the kernel gives to who asks for any: nobody's outgoing
-// connection can take it between two listeners of ours.
+// port is below the range of ephemeral ports, so no outgoing connection can take it between two listeners of ours.
 const port = 7788
 
 // A process has a block of loopback addresses, those that begin as its first does.

@@ -27,8 +27,8 @@ func addressesOf(v *volume.Volume) map[string]netip.Addr {
 	return all
 }
 
-// ownAddresses returns those of this node. An address without a subnet is usually a virtual one, which may move to another
-// node. kube-proxy may add one for each Service, so only a few of those are told.
+// ownAddresses returns the IP addresses of this node. An address without a subnet is usually a virtual one, which may
+// move to another node. kube-proxy may add one for each Service, so only a few of those are reported.
 func ownAddresses() (all []netip.Addr) {
 	const mostVirtual = 16
 	var virtual []netip.Addr
@@ -67,8 +67,8 @@ func writeAddresses(id string, addresses map[string]netip.Addr) error {
 	return atomicfile.Write(configOf(id), []byte(next.Text), 0o600)
 }
 
-// leaveOldAddresses ends the connections whose paths have other addresses. One of them may still work, and adjust would
-// not take that from a Primary, whose I/O only waits for a moment.
+// leaveOldAddresses ends the connections whose paths have outdated addresses. Such a connection may still work, and
+// adjust would refuse to take it from a Primary, although the Primary's I/O only waits for a moment.
 func leaveOldAddresses(ctx context.Context, id string, own netip.Addr, addresses map[string]netip.Addr) error {
 	r, err := running(id)
 	if err != nil || r == nil {

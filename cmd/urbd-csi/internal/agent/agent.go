@@ -3,16 +3,16 @@
 //	kubelet ----CSI----> node.go, mounts.go   promotes, mounts and grows, at the paths that paths.go allows
 //	controller --link--> members.go           records, disks, the one mkfs, and removal
 //	                     report.go            what the node has
-//	                     findings.go          how its volumes are, and filesystem.go their file systems
-//	                     rescue.go            goes on from the last disk
-//	                     tasks.go             stores states, fills new volumes, and works on the location
-//	by itself            upkeep.go            brings resources up after a boot, and attaches failed disks again
+//	                     findings.go          the health of its volumes, and filesystem.go that of their file systems
+//	                     rescue.go            forces the promotion of the last disk
+//	                     tasks.go             stores backups, fills new volumes, and works on the backup location
+//	by itself            upkeep.go            brings resources up after a boot, and reattaches failed disks
 //	                     addresses.go         follows nodes whose addresses have changed
-//	                     shutdown.go          gives the volumes up when the node goes down
+//	                     shutdown.go          releases the volumes when the node goes down
 //
-// pool.go has the files, poolmark.go notices a pool that is not mounted, and logical.go has the logical volumes.
-// The record of a volume is the first thing that a node gets and the last that it loses, so a disk
-// without one holds data whose record is lost, and is never formatted.
+// pool.go has the files, and poolmark.go notices a pool that is not mounted. logical.go has the logical volumes, and
+// lvm.go runs LVM. The record of a volume is the first thing that a node gets and the last that it loses. So a disk
+// without a record holds data whose record is lost, and is never formatted.
 package agent
 
 import (
@@ -53,11 +53,11 @@ type Agent struct {
 	mounter mount.Interface
 
 	locks volume.Locks
-	space sync.Mutex // It is held from the look at the free space until the disk has its share.
+	space sync.Mutex // It is held from the check of the free space until the disk is allocated.
 
 	marking   sync.Mutex // It is held while the pool is compared with its note.
-	measuring sync.Mutex // It keeps an old look at the volume groups from replacing a later one.
-	refusals  sync.Map   // A refusal by the volume's id.
+	measuring sync.Mutex // It keeps an old measurement of the volume groups from replacing a later one.
+	refusals  sync.Map   // The last failure to mount, as a refusal, by the volume's id.
 	ungrown   sync.Map   // The error of the last try to grow a mounted file system, by the volume's id.
 	jobs      sync.Map   // A *job by the key of its task.
 	zeroings  sync.Map   // A *zeroing by the volume's id.

@@ -58,7 +58,7 @@ func ask(ctx context.Context, into any, args ...string) error {
 	return nil
 }
 
-// Findings judges all volumes of the node.
+// Findings returns the health of all volumes of the node.
 func (a *Agent) Findings(ctx context.Context) (*volume.Findings, error) {
 	f, err := a.judge(ctx)
 	if err != nil {
@@ -75,7 +75,7 @@ func (a *Agent) Findings(ctx context.Context) (*volume.Findings, error) {
 	return f, nil
 }
 
-// judge judges some volumes, or without ids all.
+// checkHealth runs "urbdadm health" for some volumes, or without ids for all, and adds the agent's own findings.
 func (a *Agent) judge(ctx context.Context, ids ...string) (*volume.Findings, error) {
 	var node health.NodeReport
 	if err := ask(ctx, &node, append([]string{"health"}, ids...)...); err != nil {
@@ -113,8 +113,8 @@ func (a *Agent) ownFindings(id string) (found []volume.Finding) {
 	return found
 }
 
-// probe judges the file system of a volume that this node is Primary of. That may wait for I/O, so only one probe of a volume
-// runs at a time. urbd itself tells of I/O that waits.
+// probe checks the file system of a volume that this node is Primary of. The check may wait for I/O, so only one probe
+// of a volume runs at a time. urbd itself reports I/O that waits.
 func (a *Agent) probe(ctx context.Context, id string) []volume.Finding {
 	unanswered := []volume.Finding{{Kind: health.NotChecked, Level: health.Warning, Reason: "Its file system does not answer."}}
 	unlock, err := a.locks.Lock(ctx, "probe "+id)

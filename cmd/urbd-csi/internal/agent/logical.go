@@ -20,12 +20,13 @@ import (
 
 // This file has the disks that are logical volumes. The pool has a link to each in place of a file.
 //
-// The extents of a volume group hold the data and the meta data of earlier volumes, and the daemon looks at the end of a disk
-// as soon as that has grown. So a disk gets only extents that have been zeroed, as parts of a scratch volume. An interrupted
-// step leaves at most that volume, and begins anew.
+// The extents of a volume group still hold the data and the meta data of earlier volumes, and the daemon reads the end
+// of a disk as soon as that has grown. So a disk gets only extents that have been zeroed, as parts of a scratch volume.
+// An interrupted step leaves at most that scratch volume behind, and begins anew.
 
 const (
-	// zeroingPatience is how long a request waits for the zeroes. It holds the volume's lock, which a pod may need.
+	// zeroingTimeout is how long a request waits for the zeroing. The request holds the volume's lock, which a pod may
+	// need.
 	zeroingPatience = 10 * time.Second
 	zeroingChunk    = 64 << 20
 )
@@ -108,7 +109,7 @@ func (a *Agent) provideLogical(ctx context.Context, v *volume.Volume, size int64
 	return err
 }
 
-// handOver appends the very extents of one logical volume to another.
+// moveExtents removes one logical volume, and appends exactly its extents to another.
 func handOver(ctx context.Context, from, to string) error {
 	segments, err := listLVM(ctx, "lvs", "seg_size_pe,seg_pe_ranges", from)
 	if err != nil {

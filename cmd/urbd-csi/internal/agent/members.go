@@ -43,7 +43,7 @@ func (a *Agent) Do(ctx context.Context, verb link.Verb, v *volume.Volume) error 
 	return err
 }
 
-// checkTurn refuses a request that is older than what the node has, which may be nil.
+// checkNotStale refuses a request that is older than the node's own record. c may be nil.
 func checkTurn(v *volume.Volume, c *volume.Copy) error {
 	if c != nil && c.Record != nil && v.Phase != volume.Deleting && (c.Record.IsNewer(v) || c.Record.Number != v.Number) {
 		return fmt.Errorf("this node has a later record of %s, or one with another number, and changes nothing", v.ID)
@@ -112,7 +112,8 @@ func (a *Agent) rejoin(ctx context.Context, v *volume.Volume, c *volume.Copy) er
 	return adm(ctx, "adjust", v.ID)
 }
 
-// firstPatience bounds each wait for the peers of a new volume. A task has no call whose end would do that.
+// firstCopyTimeout bounds each wait for the peers of a new volume. A background task has no CSI call whose deadline
+// would do that.
 const firstPatience = 5 * time.Minute
 
 func retryFor(ctx context.Context, patience time.Duration, step func() error) error {
@@ -239,7 +240,8 @@ func dismiss(ctx context.Context, w *confedit.Witness) error {
 	return nil
 }
 
-// Plan lets a run of init or apply reach this node, for a volume that it has.
+// Plan connects a run of init or apply on the controller to this node's "urbdadm init-node", for a volume that the node
+// has.
 func (a *Agent) Plan(ctx context.Context, id string, stream io.ReadWriter) {
 	unlock, err := a.locks.Lock(ctx, id)
 	if err != nil {
@@ -251,7 +253,7 @@ func (a *Agent) Plan(ctx context.Context, id string, stream io.ReadWriter) {
 	if unlock(); c == nil {
 		return
 	}
-	// The end of the stream ends it between two steps.
+	// The process gets no context, because the end of the stream ends it between two steps.
 	node := exec.Command("urbdadm", remote.Verb, "--only", id+":"+volume.DiskOf(id))
 	node.Stdout, node.Stderr, node.WaitDelay = stream, os.Stderr, time.Second
 	in, err := node.StdinPipe()

@@ -98,7 +98,7 @@ func (a *Agent) knownDevice(id string) string {
 		path, _ := exec.Command(a.NBDHelper, "find", fmt.Sprint(c.Record.Minor())).Output() // It prints nothing if there is none.
 		return strings.TrimSpace(string(path))
 	}
-	path, _ := filepath.EvalSymlinks(fmt.Sprintf("/dev/drbd%d", c.Record.Minor())) // The same holds here.
+	path, _ := filepath.EvalSymlinks(fmt.Sprintf("/dev/drbd%d", c.Record.Minor())) // This too gives "" if there is none.
 	return path
 }
 
@@ -129,7 +129,8 @@ func (a *Agent) unmount(path string) error {
 	}
 }
 
-// checkFileSystem mends what a crash has left, and refuses a file system with worse damage. XFS does both when it is mounted.
+// checkFileSystem repairs what a crash has left in ext4, and refuses a file system with worse damage. XFS does both
+// when it is mounted.
 func checkFileSystem(ctx context.Context, v *volume.Volume, device string) error {
 	if v.FS != "ext4" || isMounted(device) {
 		return nil

@@ -23,7 +23,8 @@ import (
 	"github.com/urbd/urbd/internal/health"
 )
 
-// stagePatience is how long a call waits for the promotion. The kubelet's own retries slow down.
+// stageTimeout is how long a call waits for the promotion. It retries by itself, because the kubelet's retries back
+// off.
 const stagePatience = 30 * time.Second
 
 // NodeService is CSI's node service of an agent.
@@ -69,7 +70,7 @@ func readyRecord(id string) (*volume.Volume, error) {
 	return c.Record, nil
 }
 
-// locked does something under the lock of a volume or of a path, and gives its error a code.
+// locked calls do under the lock of a volume or of a path, and gives its error a gRPC code.
 func (a *Agent) locked(ctx context.Context, id string, do func() error) error {
 	unlock, err := a.locks.Lock(ctx, id)
 	if err != nil {
@@ -87,7 +88,7 @@ func (a NodeService) NodeStageVolume(ctx context.Context, q *csi.NodeStageVolume
 	return &csi.NodeStageVolumeResponse{}, a.noteMount(q.VolumeId, a.whenStaged(ctx, q.VolumeId, q.StagingTargetPath, q.VolumeCapability, func() error { return nil }))
 }
 
-// whenStaged stages a volume unless it is, and then does more under the same lock.
+// whenStaged stages a volume unless it is staged, and calls then under the same lock.
 func (a *Agent) whenStaged(ctx context.Context, id, path string, use *csi.VolumeCapability, then func() error) error {
 	v, err := readyRecord(id)
 	if err != nil {
@@ -329,7 +330,7 @@ func isRaw(m *mountinfo.Info) bool {
 	return err == nil && !info.IsDir()
 }
 
-// NodeGetVolumeStats has the usage.
+// NodeGetVolumeStats returns the capacity and the usage.
 func (a NodeService) NodeGetVolumeStats(_ context.Context, q *csi.NodeGetVolumeStatsRequest) (*csi.NodeGetVolumeStatsResponse, error) {
 	c, m, err := published(q.VolumeId, q.VolumePath)
 	if err != nil {
@@ -342,7 +343,7 @@ func (a NodeService) NodeGetVolumeStats(_ context.Context, q *csi.NodeGetVolumeS
 	return &csi.NodeGetVolumeStatsResponse{Usage: usage}, request.Later(err)
 }
 
-// NodeGetVolumeHealth has the condition. The kubelet also asks about a volume that it has failed to stage.
+// NodeGetVolumeHealth returns the volume's condition. The kubelet also asks about a volume that it has failed to stage.
 func (a NodeService) NodeGetVolumeHealth(ctx context.Context, q *csi.NodeGetVolumeHealthRequest) (*csi.NodeGetVolumeHealthResponse, error) {
 	c, err := readyCopy(q.VolumeId)
 	if err != nil {

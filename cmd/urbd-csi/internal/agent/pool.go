@@ -34,8 +34,8 @@ func heldIDs() (ids []string, err error) {
 	return slices.Compact(ids), err
 }
 
-// held returns what the files say of a volume, or nil if the node has none of it. A file that cannot be looked at counts
-// as one that is there.
+// held returns what the files say of a volume, or nil if the node has none of them. A file that cannot be examined
+// counts as present.
 func held(id string) *volume.Copy {
 	c := &volume.Copy{Record: &volume.Volume{}}
 	recordErr := records.Read(volume.RecordOf(id), c.Record)
@@ -60,7 +60,8 @@ func held(id string) *volume.Copy {
 	return c
 }
 
-// free returns the bytes that further disks may take. A disk may have holes, which it will want back.
+// free returns the bytes that further disks may take. The holes of existing disks count as taken, because writes will
+// fill them.
 func (a *Agent) free(ids []string) (int64, error) {
 	var pool unix.Statfs_t
 	if err := unix.Statfs(volume.Pool, &pool); err != nil {

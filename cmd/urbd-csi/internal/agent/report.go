@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// reportPatience is below the time for which the controller waits for a report.
+	// reportTimeout is below the time for which the controller waits for a report.
 	reportPatience = 2 * time.Second
 	stepPatience   = 10 * time.Second
 )
@@ -59,7 +59,7 @@ func retry(ctx context.Context, step func() error) error {
 	}
 }
 
-// describe adds the daemon's word to a copy. r may be nil.
+// describe adds what the daemon reports to a copy. r may be nil.
 func describe(c *volume.Copy, r *control.Resource) *volume.Copy {
 	if r == nil || len(r.Devices) == 0 {
 		return c

@@ -23,15 +23,15 @@ import (
 // stays for as long as the node is Primary (cmd/urbd/shutdown.go), and the agent ends that.
 
 const (
-	// leavePatience is how long pods may take to end. The daemon waits ten seconds longer.
+	// leaveTimeout is how long pods may take to end. The daemon waits ten seconds longer.
 	leavePatience = 45 * time.Second
-	// quorumPatience is how long I/O may wait meanwhile. The network may have gone first.
+	// quorumTimeout is how long I/O may wait for quorum meanwhile. The network may have gone down first.
 	quorumPatience = 5 * time.Second
 	leavePeriod    = 100 * time.Millisecond
 )
 
-// Leave gives all volumes up, if the kubelet ends too. While that runs it could start a container on a folder that is not
-// mounted any more, and it starts another agent.
+// Leave releases all volumes, but only once the kubelet has ended too. A running kubelet could start a container on a
+// folder that is no longer mounted, and it starts another agent anyway.
 func (a *Agent) Leave() {
 	ctx, cancel := context.WithTimeout(context.Background(), leavePatience)
 	defer cancel()
@@ -63,7 +63,8 @@ func (a *Agent) hasKubeletEnded() bool {
 	return noFolder == nil && (errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, os.ErrNotExist))
 }
 
-// giveUp demotes this node when the last container has let go of a volume. If that cannot be waited for, its I/O fails.
+// giveUp demotes this node when the last container has closed a volume. After a timeout or the loss of quorum it forces
+// the demotion, and the volume's I/O fails.
 func (a *Agent) giveUp(ctx context.Context, id string) error {
 	if r, err := running(id); err != nil || r == nil || r.Info.Role != genl.RolePrimary {
 		return err

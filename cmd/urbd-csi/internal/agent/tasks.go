@@ -18,13 +18,13 @@ import (
 )
 
 const (
-	// newsPatience is how long a request waits for the cut or the end of a task that has a key.
+	// taskPollTimeout is how long a request waits for the cut or the end of a task that has a key.
 	newsPatience = 2 * time.Second
 	// outcomeLasts is how long the agent knows a task that has ended. A controller may have to take over meanwhile.
 	outcomeLasts = 10 * time.Minute
 )
 
-// A job is a task that has a key.
+// A job is a task that has a key, and so runs in the background.
 type job struct {
 	kind   task.Kind
 	volume string // The volume that the task reads or fills.
@@ -133,7 +133,7 @@ func endedBy(err error) task.Outcome {
 	return o
 }
 
-// store waits for a task that an earlier controller has begun, because that may have the repository for itself.
+// store first waits for a task that an earlier controller has begun, because that task may have locked the repository.
 func (a *Agent) store(ctx context.Context, t *task.Task, note func(task.Outcome)) task.Outcome {
 	unlock, err := a.locks.Lock(ctx, "the repository of "+t.Volume)
 	if err != nil {
@@ -156,7 +156,7 @@ func (a *Agent) fill(ctx context.Context, t *task.Task, note func(task.Outcome))
 	return o
 }
 
-// runTask runs the process of a task. note gets the news before its end.
+// runTask runs the process of a task. note gets each report of progress before the end.
 func (a *Agent) runTask(ctx context.Context, t *task.Task, note func(task.Outcome)) (last task.Outcome) {
 	t.Node = a.Node
 	var said strings.Builder
@@ -167,7 +167,7 @@ func (a *Agent) runTask(ctx context.Context, t *task.Task, note func(task.Outcom
 	if err := cmp.Or(inErr, outErr); err != nil {
 		return endedBy(err)
 	}
-	child.Cancel = in.Close // So restic can give its lock up.
+	child.Cancel = in.Close // Closing the input lets restic release its lock.
 	if err := child.Start(); err != nil {
 		return endedBy(err)
 	}

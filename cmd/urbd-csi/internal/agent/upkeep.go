@@ -94,14 +94,14 @@ func (a *Agent) bringUp(ctx context.Context, id string) (isDone bool, err error)
 	return unfollowed == nil, unfollowed
 }
 
-// A comeback is what has been done about a disk that has failed.
+// A reattach tracks the attempts to attach a failed disk again.
 type comeback struct {
-	due      time.Time // That of the next try. It is zero while the disk works.
+	due      time.Time // The time of the next attempt. It is zero while the disk works.
 	attached time.Time
 }
 
-// mindDisk attaches a failed disk again. One that fails soon after that is left to the controller, which replaces it, unless no
-// other disk is good.
+// reattachDisk attaches a failed disk again. A disk that fails soon after that is left to the controller, which
+// replaces it, unless no other disk is good.
 func (a *Agent) mindDisk(ctx context.Context, id string, c *volume.Copy, all map[string]*comeback) {
 	if all[id] == nil {
 		all[id] = &comeback{}

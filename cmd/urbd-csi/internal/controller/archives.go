@@ -20,11 +20,12 @@ import (
 	"github.com/urbd/urbd/internal/backup/model"
 )
 
-// This file does what the archives ask for. One job at a time works on each repository, because a pruning keeps all senders
-// out. No job holds the lock of a volume, so a store that is away delays no repair.
+// This file stores and deletes the snapshots and backups that the archives ask for. One job at a time works on each
+// repository, because a prune locks all senders out. No job holds the lock of a volume, so an unreachable backup
+// location delays no repair.
 
 const (
-	// choresAtOnce bounds the repeated backups and prunings of one node.
+	// choresAtOnce bounds the scheduled backups and prunes that run on one node.
 	choresAtOnce = 2
 	flushLimit   = 90 * time.Second
 )
@@ -87,7 +88,7 @@ func (c *Controller) archivesOf(all []*volume.Volume) map[string]*volume.Archive
 	return archives
 }
 
-// mindArchives begins the jobs that are due, those of the oldest backups first.
+// startArchiveJobs begins the jobs that are due, those of the oldest backups first.
 func (c *Controller) mindArchives(term context.Context, w decide.World, all []*volume.Volume, u *usage) {
 	volumes := map[string]*volume.Volume{}
 	for _, v := range all {
@@ -111,7 +112,7 @@ func (c *Controller) mindArchives(term context.Context, w decide.World, all []*v
 	}
 }
 
-// isResting reports whether the last job on an archive has failed a short while ago.
+// isBackingOff reports whether the last job on an archive has failed a short while ago.
 func (c *Controller) isResting(id string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -131,7 +132,7 @@ func (c *Controller) work(term context.Context, id string, job func(context.Cont
 			trouble = strings.ReplaceAll(status.Convert(err).Message(), "\n", "; ")
 		}
 		err := c.editArchive(term, id, func(a *volume.Archive) error { a.Trouble = trouble; return nil })
-		if trouble == "" && err == nil || term.Err() != nil { // The end of a term is no setback, and the next term goes on at once.
+		if trouble == "" && err == nil || term.Err() != nil { // The loss of the Lease is no failure of the job, so the next term goes on at once.
 			release()
 			c.announceArchive()
 			return
@@ -157,7 +158,8 @@ func (c *Controller) loadArchive(ctx context.Context, id string) (*volume.Archiv
 	return a, found[0], err
 }
 
-// takeSnapshots makes each pending snapshot ready or failed. One stays pending if the store cannot tell whether it has it.
+// takeSnapshots makes each pending snapshot ready or failed. A snapshot stays pending if the backup location cannot
+// tell whether it has it.
 func (c *Controller) takeSnapshots(ctx context.Context, id string) error {
 	a, err := c.cluster.ReadArchive(ctx, id)
 	if err != nil {
@@ -246,7 +248,7 @@ func (c *Controller) prepareSnapshot(ctx context.Context, a *volume.Archive, v *
 	return sender, c.flush(ctx, v, w)
 }
 
-// prepareStore completes a task that stores a state, and returns the node for it.
+// prepareStore completes a task that stores a backup or a snapshot, and returns the node for it.
 func (c *Controller) prepareStore(ctx context.Context, a *volume.Archive, v *volume.Volume, w decide.World, t *task.Task) (sender string, err error) {
 	if sender = decide.Sender(a, v, w); sender == "" {
 		return "", unreadable(v.ID)
@@ -334,7 +336,8 @@ func (c *Controller) backUp(ctx context.Context, a *volume.Archive, v *volume.Vo
 	}))
 }
 
-// releaseSnapshots keeps the newest state in any case, so that the next snapshot stores only what has changed.
+// releaseSnapshots deletes snapshots. It keeps the newest backup in any case, so that the next snapshot stores only
+// what has changed.
 func (c *Controller) releaseSnapshots(ctx context.Context, a *volume.Archive, names []string) error {
 	if len(names) == 0 {
 		return nil
@@ -349,11 +352,11 @@ func (c *Controller) releaseSnapshots(ctx context.Context, a *volume.Archive, na
 	return c.editArchive(ctx, a.Volume, func(a *volume.Archive) error { a.Drop(names...); return nil })
 }
 
-// closeArchive ends the archive of a volume that is gone. Repeated backups stay in the location, and so do the snapshots that
-// the archive does not know.
+// closeArchive ends the archive of a volume that is gone. Scheduled backups stay in the backup location, and so do the
+// snapshots that the archive does not know.
 func (c *Controller) closeArchive(ctx context.Context, a *volume.Archive, names []string) (err error) {
 	isEmpty, isDisposable := false, a.IsDisposable
-	if !isDisposable && a.Sender != "" && a.Newest.IsZero() { // The first backup has not ended, and may have stored no state.
+	if !isDisposable && a.Sender != "" && a.Newest.IsZero() { // The first backup has not ended, and may have stored nothing.
 		found, err := c.look(ctx, volume.Handle{Volume: a.Volume}, a.Sender)
 		if isDisposable = found == nil; err != nil {
 			return err
@@ -370,7 +373,7 @@ func (c *Controller) closeArchive(ctx context.Context, a *volume.Archive, names 
 	return c.cluster.ForgetArchive(ctx, a)
 }
 
-// empty removes all states of a volume, unless it has other snapshots than those with some names.
+// empty removes all backups of a volume, unless it has other snapshots than those in names.
 func (c *Controller) empty(ctx context.Context, id string, names []string, wanted ...string) (isEmpty bool, _ error) {
 	o, err := c.consult(ctx, task.Task{Kind: task.Empty, Volume: id, Release: names}, wanted...)
 	if err != nil || !o.IsEmpty {

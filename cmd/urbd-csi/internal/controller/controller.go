@@ -1,19 +1,21 @@
-// Package controller is the driver's part that knows the whole cluster. Package decide has its judgements.
+// Package controller is the driver's part that knows the whole cluster. Package decide makes its decisions.
 //
 //	sidecars --CSI--> service.go, create.go   make, grow and delete volumes
 //	                  source.go               fill a new volume from a snapshot or another volume
 //	                  snapshots.go            note which snapshots are wanted
-//	                  list.go                 say what volumes there are, and how they are
-//	each second       watch.go                fail-over, by every controller; labels, events and repairs, by the leader
+//	                  list.go                 list the volumes and their health
+//	each second       watch.go                failover, by every controller; labels, events and repairs, by the leader
 //	                  steps.go                what both do to Secrets and agents; planner.go runs urbdadm
-//	                  archives.go             snapshots, repeated backups and deletions; tasks.go has the agents do them
+//	                  archives.go             snapshots, scheduled backups and deletions; tasks.go has the agents do them
 //	                  survey.go               the agents' reports and findings
-//	an administrator  health.go, metrics.go   tell how all volumes are
+//	                  usage.go                which pods use which volumes
+//	                  witness.go              the cluster's witness
+//	an administrator  health.go, metrics.go   report the health of all volumes
 //	                  rescue.go               goes on from the last disk, and removes what is left over
-//	                  recover.go              lists the location, and brings claims back from it
+//	                  recover.go              lists the backup location, and restores claims from it
 //
-// Nothing here remembers how far an operation has come. Each begins with the Secret and the nodes' word, and may be
-// ended at any point.
+// Nothing here remembers how far an operation has come. Each operation begins with the Secret and the nodes' reports,
+// and may be ended at any point.
 package controller
 
 import (
@@ -93,7 +95,7 @@ type Options struct {
 	Witness          string // Its address, or "".
 	WitnessTokenFile string
 
-	Location       string // That of the snapshots and backups, as restic's --repo takes it, or "".
+	Location       string // The backup location, as restic's --repo takes it, or "".
 	LocationSecret string // The name of the Secret with its password and keys.
 
 	SkipsLately bool // The findings that tell of the last minutes are left out.
@@ -111,13 +113,13 @@ type Controller struct {
 
 	term      atomic.Pointer[context.Context] // It ends with the Lease.
 	locks     volume.Locks
-	placing   sync.Mutex // It is held from the look at numbers and space until the Secret has taken its share.
+	placing   sync.Mutex // It is held from the check of numbers and space until the Secret has reserved them.
 	creations chan struct{}
 	looks     chan struct{}
 
 	mu               sync.Mutex
 	heard            map[string]answer           // By node.
-	judged           map[string]*volume.Findings // By node.
+	judged           map[string]*volume.Findings // The last findings, by node.
 	witnessAddresses []netip.Addr
 	failures         map[string]time.Time // By volume, when its claim was last told of one.
 	busy             map[string]bool      // The keys of the jobs that run in the background.

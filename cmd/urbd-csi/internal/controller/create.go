@@ -98,7 +98,7 @@ func (c *Controller) place(ctx context.Context, v, begun *volume.Volume, w decid
 		return nil, nil, err
 	}
 	if begun == nil && v.Source != "" && v.Sector == 0 {
-		return nil, nil, errors.New("an earlier volume of this name has just been deleted") // So checkNeeds has not looked at the source.
+		return nil, nil, errors.New("an earlier volume of this name has just been deleted") // So checkNeeds has not checked the source.
 	}
 	if v.IsClone() {
 		if _, wishes.Readers, err = c.originalOf(ctx, v, w); err != nil {

@@ -28,7 +28,7 @@ func (c *Controller) Describe(to chan<- *prometheus.Desc) {
 	}
 }
 
-// Collect goes by what the rounds have heard, so a scrape costs the nodes nothing.
+// Collect uses the reports that Watch has collected, so a scrape costs the nodes nothing.
 func (c *Controller) Collect(to chan<- prometheus.Metric) {
 	gauge := func(d *prometheus.Desc, value int64, labels ...string) {
 		if m, err := prometheus.NewConstMetric(d, prometheus.GaugeValue, float64(value), labels...); err == nil { // An agent may send any text.

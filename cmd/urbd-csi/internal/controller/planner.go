@@ -20,7 +20,8 @@ import (
 	"github.com/urbd/urbd/internal/remote"
 )
 
-// silenceLimit ends a run of which a member has stopped answering. A paused machine keeps its connections.
+// silenceLimit is how long a member may be silent before a run of urbdadm is ended. The run would not notice, because a
+// paused machine keeps its connections.
 const silenceLimit = 30 * time.Second
 
 // initialize runs "urbdadm init". Only the agents promote, and a Primary that has been replaced fails the I/O of its pods.

@@ -20,9 +20,9 @@ import (
 	"github.com/urbd/urbd/internal/prose"
 )
 
-// This file has the commands that go by the location alone, so that they work in a new cluster too.
+// This file has the commands that need only the backup location, so that they work in a new cluster too.
 
-// A finding is a state in the location.
+// A foundBackup is a backup or a snapshot in the backup location.
 type finding struct {
 	volume.Handle
 	state *task.State
@@ -32,8 +32,8 @@ func (f finding) claim() string {
 	return f.state.Description.Namespace + "/" + f.state.Description.Claim
 }
 
-// newestStates returns that of each volume in the location, by their claims and then the newest first. The error is about the
-// volumes in unopened, because one damaged repository must not hide the others.
+// newestBackups returns the newest backup of each volume in the backup location, sorted by claim and then the newest
+// first. The error is about the volumes in unopened, because one damaged repository must not hide the others.
 func (c *Controller) newestStates(ctx context.Context) (_ []finding, unopened []string, _ error) {
 	o, err := c.consult(ctx, task.Task{Kind: task.Entries})
 	if err != nil {
@@ -63,11 +63,11 @@ func (c *Controller) newestStates(ctx context.Context) (_ []finding, unopened []
 	return all, unopened, errors.Join(errs...)
 }
 
-// PrintBackups lists all states of the location.
+// PrintBackups lists all backups and snapshots in the backup location.
 func (c *Controller) PrintBackups(ctx context.Context, out io.Writer) error {
 	c.survey("")
 	all, unopened, err := c.newestStates(ctx)
-	for _, id := range unopened { // Their earlier states may be whole.
+	for _, id := range unopened { // Their earlier backups may be intact.
 		all = append(all, finding{volume.Handle{Volume: id}, &task.State{Description: task.Description{Namespace: "?", Claim: "?"}}})
 	}
 	for _, f := range all {
@@ -80,8 +80,8 @@ func (c *Controller) PrintBackups(ctx context.Context, out io.Writer) error {
 	return err
 }
 
-// Recover prints the objects that bring claims back. what is "all", a namespace, NAMESPACE/CLAIM, or the handle of one state.
-// Each claim gets its newest state otherwise, and remarks go to notes.
+// Recover prints the objects that restore claims. what is "all", a namespace, NAMESPACE/CLAIM, or the handle of one
+// backup. Without a handle, each claim gets its newest backup. Remarks go to notes.
 func (c *Controller) Recover(ctx context.Context, what string, out, notes io.Writer) error {
 	c.survey("")
 	var all []finding
@@ -130,8 +130,8 @@ func (c *Controller) Recover(ctx context.Context, what string, out, notes io.Wri
 	return err
 }
 
-// checkLasts refuses a state that this cluster keeps only so that the next snapshot stores less. Whoever deleted the claim to
-// go back to that state would lose both.
+// checkLasts refuses a backup that this cluster keeps only so that the next snapshot stores less. Whoever deleted the
+// claim in order to restore that backup would lose both.
 func (c *Controller) checkLasts(ctx context.Context, f finding) error {
 	a, err := c.cluster.ReadArchive(ctx, f.Volume)
 	if err != nil {
@@ -144,8 +144,8 @@ func (c *Controller) checkLasts(ctx context.Context, f finding) error {
 	return nil
 }
 
-// checkChoice refuses a state that the user has not named, if it may be the wrong one. A workload makes its claim anew, empty or
-// from a template, when its own was deleted or when it is deployed too early in a new cluster.
+// checkChoice refuses a backup that the user has not named, if it may be the wrong one. A workload makes its claim
+// anew, empty or from a template, when its own was deleted or when it is deployed too early in a new cluster.
 func checkChoice(f finding, older []finding) error {
 	isOrigin := func(o finding) bool { return o.claim() == f.claim() && o.Volume == f.state.Description.Origin }
 	switch {
@@ -157,7 +157,8 @@ func checkChoice(f finding, older []finding) error {
 	return nil
 }
 
-// printNamespace leaves out one that exists, because "kubectl apply" would remove the labels that an earlier one has set.
+// printNamespace prints nothing for a namespace that exists, because "kubectl apply" would remove the labels that an
+// earlier apply has set.
 func (c *Controller) printNamespace(ctx context.Context, out io.Writer, name string) error {
 	if exists, err := c.cluster.HasNamespace(ctx, name); err != nil || exists {
 		return err
@@ -180,8 +181,9 @@ func printObjects(out io.Writer, all ...object) error {
 	return nil
 }
 
-// objectsOf returns a snapshot that stands for a state, and the claim. The deletion of that snapshot takes its content
-// along, which could never be bound again. The handle has the state's own name, so that deletion ends no other snapshot.
+// objectsOf returns a VolumeSnapshot that stands for a backup, its content, and the claim. Deleting that VolumeSnapshot
+// also deletes its content, which could never be bound again. The handle has the backup's own name, so that deletion
+// ends no other snapshot.
 func objectsOf(f finding) []object {
 	const group = "snapshot.storage.k8s.io"
 	d, sum := f.state.Description, sha256.Sum256([]byte(f.Handle.String()))
@@ -211,7 +213,8 @@ func checkID(id string) error {
 	return nil
 }
 
-// Repair has restic read the whole repository of a volume, which takes states again if it has no error. It removes nothing.
+// Repair has restic read the whole repository of a volume. If restic finds no error, the repository accepts backups
+// again. Repair removes nothing.
 func (c *Controller) Repair(ctx context.Context, id string, out io.Writer) error {
 	if err := checkID(id); err != nil {
 		return err
@@ -236,7 +239,7 @@ func (c *Controller) Repair(ctx context.Context, id string, out io.Writer) error
 	return nil
 }
 
-// Forget deletes all states of a volume that this cluster does not have.
+// Forget deletes all backups and snapshots of a volume that this cluster does not have.
 func (c *Controller) Forget(ctx context.Context, id string, isConfirmed bool, out io.Writer) error {
 	if err := checkID(id); err != nil {
 		return err

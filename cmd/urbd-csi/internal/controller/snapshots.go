@@ -80,7 +80,7 @@ func (c *Controller) awaitCut(ctx, term context.Context, h volume.Handle) (volum
 		switch s := a.Snapshot(h.Name); {
 		case s == nil || s.IsDeleted:
 			return volume.Snapshot{}, status.Error(codes.Aborted, "a snapshot of this name is being deleted")
-		case s.Failure != "" && s.Cut.IsZero(): // Nothing has been promised, so the next call begins anew.
+		case s.Failure != "" && s.Cut.IsZero(): // Kubernetes has heard of no instant yet, so the next call may begin anew.
 			if err := c.editArchive(ctx, h.Volume, func(a *volume.Archive) error { a.Drop(h.Name); return nil }); err != nil {
 				return *s, err
 			}
@@ -103,8 +103,8 @@ func (c *Controller) awaitCut(ctx, term context.Context, h volume.Handle) (volum
 	}
 }
 
-// DeleteSnapshot notes the deletion, which is carried out when the store answers. A state that is named by its instant is left to
-// what else keeps it.
+// DeleteSnapshot notes the deletion, which is carried out when the backup location answers. For the handle of a backup
+// it only removes the pin, and leaves the backup to the retention policy.
 func (s Service) DeleteSnapshot(ctx context.Context, q *csi.DeleteSnapshotRequest) (*csi.DeleteSnapshotResponse, error) {
 	h, isHandle := volume.ParseHandle(q.SnapshotId)
 	switch {
@@ -127,7 +127,8 @@ func (s Service) DeleteSnapshot(ctx context.Context, q *csi.DeleteSnapshotReques
 
 func isListed(s volume.Snapshot) bool { return !s.Cut.IsZero() && s.Failure == "" && !s.IsDeleted }
 
-// ListSnapshots describes those that this cluster has made. By its id it finds any state of the location.
+// ListSnapshots describes the snapshots that this cluster has made. Given an id, it finds any backup in the backup
+// location.
 func (s Service) ListSnapshots(ctx context.Context, q *csi.ListSnapshotsRequest) (*csi.ListSnapshotsResponse, error) {
 	if _, isHandle := volume.ParseHandle(q.StartingToken); q.StartingToken != "" && !isHandle {
 		return nil, status.Errorf(codes.Aborted, "%q is no token of this driver", q.StartingToken)
@@ -174,7 +175,7 @@ func (c *Controller) findSnapshots(ctx context.Context, id string) (all []*csi.S
 		return nil, nil
 	}
 	found, err := c.look(ctx, h)
-	if found != nil && !h.IsSnapshot() && a.Version != "" { // Without an archive, this cluster removes no state of the volume.
+	if found != nil && !h.IsSnapshot() && a.Version != "" { // Without an archive, this cluster removes no backup of the volume.
 		err = c.keepState(ctx, h, a.Sender)
 	}
 	if found == nil || err != nil {
@@ -183,8 +184,8 @@ func (c *Controller) findSnapshots(ctx context.Context, id string) (all []*csi.S
 	return []*csi.Snapshot{snapshotOf(h, volume.Snapshot{Size: found.Description.Size, Cut: found.Time, IsReady: true})}, nil
 }
 
-// keepState makes a snapshot of a state that the sidecar is about to call ready. The rule of the repeated backup would remove it
-// otherwise, and so would the deletion of the snapshot that it was stored for.
+// pinBackup makes a snapshot of a backup that the sidecar is about to call ready. The retention policy could remove the
+// backup otherwise, and so could the deletion of the snapshot that it was stored for.
 func (c *Controller) keepState(ctx context.Context, h volume.Handle, sender string) error {
 	err := c.editArchive(ctx, h.Volume, func(a *volume.Archive) error {
 		if s := a.Snapshot(h.Keeper()); s == nil {

@@ -22,11 +22,11 @@ import (
 
 // This file has the volumes that begin with the data of a snapshot or of another volume.
 
-// fillPatience is how long one call waits for the data. The sidecar asks again, and shows the progress on the claim.
+// fillTimeout is how long one call waits for the data. The sidecar asks again, and shows the progress on the claim.
 const fillPatience = time.Minute
 
-// checkNeeds refuses a new volume whose source or backups cannot be had, and fits it to its source. A volume that has been begun
-// needs no further look, so that its creation can be repeated when the source is gone.
+// checkNeeds refuses a new volume whose source or backup location is not available, and fits the volume to its source.
+// A volume that has been begun is not checked again, so that its creation can be repeated when the source is gone.
 func (c *Controller) checkNeeds(ctx context.Context, v *volume.Volume, size *csi.CapacityRange) error {
 	if v.Source == "" && v.Backup == nil {
 		return nil
@@ -164,8 +164,8 @@ func (c *Controller) rejoin(ctx context.Context, v *volume.Volume, w decide.Worl
 	return nil
 }
 
-// endOfFill gives a failure a final code if the state is gone. After any other code the provisioner goes on asking, even when
-// the claim has been deleted.
+// endOfFill gives a failure a final code if the source backup is gone. After any other code the provisioner goes on
+// asking, even when the claim has been deleted.
 func (c *Controller) endOfFill(ctx context.Context, v *volume.Volume, node string, o task.Outcome) error {
 	if h, isState := volume.ParseHandle(v.Source); isState && o.Failure != "" {
 		if found, err := c.look(ctx, h, node); found == nil && err == nil {

@@ -96,7 +96,7 @@ func (c *Controller) ask(n *decide.Node, id string) {
 	}
 }
 
-// world returns the last word of each node.
+// world returns the last report of each node.
 func (c *Controller) world() decide.World {
 	w := decide.World{}
 	nodes := c.cluster.Nodes()
@@ -139,8 +139,8 @@ func (c *Controller) survey(id string) decide.World {
 	return c.world()
 }
 
-// judge notes urbd's findings on a node that answers. They come apart from the report, because they may take long, and a
-// fail-over must not wait for them.
+// fetchFindings notes urbd's findings on a node that answers. They are fetched apart from the report, because they may
+// take long, and a failover must not wait for them.
 func (c *Controller) judge(ctx context.Context, n *decide.Node) {
 	ctx, cancel := context.WithTimeout(ctx, findingsLimit)
 	defer cancel()

@@ -19,9 +19,9 @@ import (
 	"github.com/urbd/urbd/internal/pause"
 )
 
-// This file gives tasks to the agents. The controller itself reaches neither a volume's data nor the store.
+// This file gives tasks to the agents. The controller itself reaches neither a volume's data nor the backup location.
 
-// The keys of the location's Secret that are no variables for the store.
+// These keys of the backup location's Secret are not passed to restic as environment variables.
 const passwordKey, trustedKey = "RESTIC_PASSWORD", "ca.crt"
 
 var (
@@ -31,7 +31,7 @@ var (
 	errNoLocation = status.Error(codes.FailedPrecondition, "snapshots and backups need a place off the cluster. Name one in the chart's csi.backup.location")
 )
 
-// location reads the Secret anew, so that other keys need no restart.
+// location reads the Secret anew each time, so that new credentials need no restart.
 func (c *Controller) location(ctx context.Context) (task.Location, error) {
 	l := task.Location{Address: c.Location}
 	if c.Location == "" {
@@ -91,7 +91,7 @@ func (c *Controller) send(ctx context.Context, node string, t task.Task) (task.O
 	return c.agents.Task(ctx, c.target(n), &t)
 }
 
-// consult has any node do a task on the location. wanted are the nodes that are taken first.
+// runOnAnyNode has some node do a task on the backup location. wanted are the nodes that are preferred.
 func (c *Controller) consult(ctx context.Context, t task.Task, wanted ...string) (o task.Outcome, err error) {
 	if t.Location, err = c.location(ctx); err != nil {
 		return o, err
@@ -106,7 +106,8 @@ func (c *Controller) consult(ctx context.Context, t task.Task, wanted ...string)
 	return o, failureOf(node, o)
 }
 
-// changeRegister does one task of the kinds Enter and Strike at a time. Two at once could both make the register.
+// changeRegister does one task of the kinds Register and Unregister at a time. Two at once could both create the
+// register.
 func (c *Controller) changeRegister(ctx context.Context, kind task.Kind, id string, wanted ...string) error {
 	unlock, err := c.locks.Lock(ctx, "the register")
 	if err != nil {
@@ -117,10 +118,11 @@ func (c *Controller) changeRegister(ctx context.Context, kind task.Kind, id stri
 	return err
 }
 
-// looksAtOnce bounds the restics on one node when the sidecars ask for all claims of a new cluster at once.
+// lookupsAtOnce bounds the restic processes on one node when the sidecars ask for all claims of a new cluster at once.
 const looksAtOnce = 4
 
-// look returns nil if the store answers, and has no such state. Without a name it returns the newest state of the volume.
+// findBackup returns nil if the backup location answers, and has no such backup. Without a name it returns the newest
+// backup of the volume.
 func (c *Controller) look(ctx context.Context, h volume.Handle, wanted ...string) (*task.State, error) {
 	select {
 	case c.looks <- struct{}{}:

@@ -69,7 +69,7 @@ func (u *usage) archive(id string) *volume.Archive {
 	return cmp.Or(u.archives()[id], &volume.Archive{Volume: id})
 }
 
-// chores takes nil for a volume that has no Secret.
+// chores returns what is due for an archive. v is nil for a volume that has no Secret.
 func (u *usage) chores(a *volume.Archive, v *volume.Volume) decide.Chores {
 	var origin *volume.Snapshot
 	if v != nil {

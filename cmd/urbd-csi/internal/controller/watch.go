@@ -17,13 +17,14 @@ const (
 	roundPeriod = 500 * time.Millisecond
 	askPeriod   = time.Second
 	guardPeriod = 2 * time.Second
-	// judgePeriod is how often urbd's findings are fetched. It is below newsPatience, so a finding is seen twice before it is told.
+	// findingsPeriod is how often urbd's findings are fetched. It is below eventDelay, so a finding is seen twice
+	// before it becomes an event.
 	judgePeriod = 10 * time.Second
 	retryPeriod = 15 * time.Second // A repair that has failed waits so long.
 	apiLimit    = 10 * time.Second
-	// newsPatience keeps what passes quickly out of a claim's events.
+	// eventDelay is how long a condition has to last before the claim gets an event about it.
 	newsPatience = 15 * time.Second
-	// newsPeriod repeats a warning before its event expires.
+	// eventRefresh is how often a warning is repeated, so that its event does not expire.
 	newsPeriod = 30 * time.Minute
 	// repeatPeriod is how often a repair that fails again and again says so.
 	repeatPeriod = 5 * time.Minute
@@ -41,7 +42,7 @@ type news struct {
 	at   time.Time
 }
 
-// Watch looks at all volumes again and again, until ctx ends.
+// Watch checks all volumes in rounds, until ctx ends.
 func (c *Controller) Watch(ctx context.Context) {
 	c.locateWitness(ctx)
 	for r := (&watch{Controller: c, told: map[string]news{}}); ctx.Err() == nil; _ = pause.For(ctx, roundPeriod) {
@@ -155,7 +156,7 @@ func (c *Controller) tell(ctx context.Context, id string, claim Claim, e Event) 
 	}
 }
 
-// isNews reports whether no failed repair of a volume has been told of lately.
+// shouldReportFailure reports whether the claim of a volume has had no event about a failed repair lately.
 func (c *Controller) isNews(id string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -198,7 +199,8 @@ func (r *watch) tellCondition(ctx context.Context, v *volume.Volume, w decide.Wo
 	go r.tell(ctx, v.ID, claim, Event{level != health.OK, reason, message})
 }
 
-// mindUnowned adopts the volumes that have a PersistentVolume and no Secret, and removes the labels of volumes that are gone.
+// reconcileUnowned adopts the volumes that have a PersistentVolume and no Secret, and removes the labels of volumes
+// that are gone.
 func (c *Controller) mindUnowned(ctx context.Context, w decide.World, all []*volume.Volume, claims map[string]Claim) {
 	for _, id := range w.Unowned(all) {
 		if claim, isWanted := claims[id]; isWanted {

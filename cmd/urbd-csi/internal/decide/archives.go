@@ -13,8 +13,8 @@ func (w World) Readers(v *volume.Volume) []string {
 	return namesOf(v.Members, func(m volume.Member) bool { return w.isSource(v, m) && w.Serves(m.Node) })
 }
 
-// Sender returns the node that stores the next state of a volume, or "". It stays the same, because any other one has to read
-// all of the volume. The first one is that without the pod, which starts on the first member.
+// Sender returns the node that stores the next backup of a volume, or "". It stays the same, because any other node
+// would have to read all of the volume. The first sender is a node without the pod, which starts on the first member.
 func Sender(a *volume.Archive, v *volume.Volume, w World) string {
 	readers, user := w.Readers(v), w.User(v)
 	if len(readers) == 0 {
@@ -26,8 +26,8 @@ func Sender(a *volume.Archive, v *volume.Volume, w World) string {
 	return slices.MinFunc(readers, func(x, y string) int { return slices.Compare(drawbacks(x), drawbacks(y)) })
 }
 
-// Clerk returns a node for work on the location that needs no volume, or "". The first of wanted that answers is taken,
-// because restic removes only those locks at once that its own machine has left.
+// AnyServingNode returns a node for work on the backup location that needs no volume, or "". The first of wanted that
+// answers is taken, because restic removes a stale lock at once only if its own machine has left it.
 func (w World) Clerk(wanted ...string) string {
 	for _, n := range w.Sorted() {
 		wanted = append(wanted, n.Name)
@@ -48,10 +48,11 @@ type Chores struct {
 // AreDue reports whether there are any.
 func (c Chores) AreDue() bool { return c.Backup || len(c.Release) > 0 || c.Close }
 
-// ChoresOf takes nil for a volume that has no Secret. One without a claim has no pod, and needs no further backup.
+// ChoresOf returns what is due for an archive. v is nil for a volume that has no Secret. A volume without a claim has
+// no pod, and needs no further backup.
 //
-// origin is the snapshot from which the volume was filled, or nil. While it exists, it stands for the first backup. So a claim
-// that is made only to read a snapshot, as by Velero each night, leaves no backups behind.
+// origin is the snapshot from which the volume was filled, or nil. While it exists, it stands for the first backup. So
+// a claim that is made only to read a snapshot, as by Velero each night, leaves no backups behind.
 func ChoresOf(a *volume.Archive, v *volume.Volume, origin *volume.Snapshot, hasClaim bool, now time.Time) (c Chores) {
 	if slices.ContainsFunc(a.Snapshots, volume.Snapshot.IsPending) {
 		return c
@@ -66,7 +67,8 @@ func ChoresOf(a *volume.Archive, v *volume.Volume, origin *volume.Snapshot, hasC
 	return c
 }
 
-// BackupAge returns for how long the writes to a volume have had no repeated backup. isExpected is false if it shall have none.
+// BackupAge returns the age of a volume's newest scheduled backup, or of the volume if it has none yet. isExpected is
+// false if the volume shall have no backups.
 func BackupAge(a *volume.Archive, v *volume.Volume, hasClaim bool, now time.Time) (age time.Duration, isExpected bool) {
 	switch {
 	case v == nil || v.Backup == nil || v.Phase != volume.Ready || !hasClaim:

@@ -15,7 +15,8 @@ func Condition(v *volume.Volume, w World, pods []Pod) (health.Level, string) {
 	return condition(v, w, pods, func(f volume.Finding) string { return f.Reason })
 }
 
-// Gist returns a text that stays the same for as long as the condition does. urbd's reasons have times and figures that move.
+// ConditionKey returns a text that stays the same for as long as the condition does. urbd's reasons would not do,
+// because they contain times and figures that change.
 func Gist(v *volume.Volume, w World, pods []Pod) string {
 	level, text := condition(v, w, pods, func(f volume.Finding) string { return string(f.Kind) })
 	return level.String() + text

@@ -10,10 +10,10 @@ import (
 // A drain waits for nothing but disruption budgets. So each member has a guard: a pod that does nothing, and whose label puts
 // it under a budget. A node that is cordoned and has no guard has been drained, and may vanish at any time.
 
-// A Hold is the label of a guard.
+// A GuardClass is the label that puts a guard under a disruption budget.
 type Hold string
 
-// The holds.
+// These are the classes.
 const (
 	Needed Hold = "needed" // Its budget allows no eviction.
 	Spare  Hold = "spare"  // Its budget allows one, so that the API server lets only one of two drains through.

@@ -7,10 +7,11 @@ import (
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
 )
 
-// replacementPatience is how long the pod of a daemon may take to be replaced. Its mounts stay meanwhile.
+// replacementTimeout is how long the pod of a daemon may take to be replaced. Its mounts stay meanwhile.
 const replacementPatience = 2 * time.Minute
 
-// Timers say for how long something has held. They forget what is not asked in a round. The zero value is usable.
+// Timers measure for how long conditions have been true. A condition that is not asked about in a round is forgotten.
+// The zero value is usable.
 type Timers struct {
 	now          time.Time
 	since, asked map[[3]string]time.Time
@@ -21,7 +22,7 @@ func (t *Timers) Begin(now time.Time) {
 	t.now, t.since, t.asked = now, t.asked, map[[3]string]time.Time{}
 }
 
-// Lasts reports whether something holds, and has done so in all rounds for a time.
+// Lasts reports whether a condition holds now, and has held in all rounds for at least that time.
 func (t *Timers) Lasts(id, node, what string, holds bool, least time.Duration) bool {
 	if !holds {
 		return false
@@ -35,7 +36,8 @@ func (t *Timers) Lasts(id, node, what string, holds bool, least time.Duration) b
 	return t.now.Sub(since) >= least
 }
 
-// Lost returns the nodes whose pods have to move: they cannot serve the volume, and another member could.
+// Lost returns the nodes whose pods have to move: for the grace period they have been unable to serve the volume, while
+// another member could.
 func Lost(v *volume.Volume, w World, t *Timers, patience time.Duration) (nodes []string) {
 	for _, m := range slices.Concat(v.Members, v.Former) {
 		mayTakeOver := func(other volume.Member) bool {

@@ -28,7 +28,7 @@ func FitsWitness(v *volume.Volume, wanted *volume.Witness) bool {
 	return v.HasWitness() && *v.Witness == *wanted
 }
 
-// Wishes say where the disks of a volume should be.
+// Wishes are the constraints and preferences for the placement of a volume.
 type Wishes struct {
 	Allowed []string // The first disks go to nodes with these topologies, and all disks if there are enough of them.
 	First   string   // The topology of the pod's node.
@@ -39,7 +39,7 @@ type Wishes struct {
 
 	Witness          *volume.Witness // That of the cluster, or nil.
 	WitnessAddresses []netip.Addr
-	KeepsWitness     bool // It is not known, so each volume keeps what it has.
+	KeepsWitness     bool // The cluster's witness is not known, so each volume keeps the one that it has.
 }
 
 // FreeNumber returns a number that no Secret and no node has.
@@ -229,7 +229,7 @@ func (p *placement) best(withDisk bool) (m volume.Member, isFound bool) {
 	return memberOn(n, withDisk), true
 }
 
-// drawbacks returns what speaks against a node, the weightiest first.
+// drawbacks returns the penalties of a node, the most important first.
 func (p *placement) drawbacks(n *Node, withDisk bool) []int64 {
 	var apart, sameZone int64
 	for _, s := range p.wishes.Siblings {
@@ -252,7 +252,7 @@ func count(holds bool) int64 {
 	return 0
 }
 
-// refusal names the first nodes that were no choice, because an event is short.
+// refusal explains why the first few nodes were not chosen. It names no more, because an event is short.
 func (p *placement) refusal(withDisk bool) error {
 	members := membersOf(p.v)
 	text := fmt.Sprintf("a volume needs %d nodes, %d of them with room for a disk, and only %d could be chosen.", members, p.v.Copies, len(p.chosen))

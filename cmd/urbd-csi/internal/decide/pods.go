@@ -42,7 +42,8 @@ func hasPodOn(pods []Pod, node string) bool {
 	return slices.ContainsFunc(pods, func(p Pod) bool { return p.Node == node })
 }
 
-// hasHome reports whether a pod can run on a member that has all its volumes, or withDisk good disks of them.
+// hasHome reports whether a pod can run on a node that is a member of all its volumes. With withDisk, that node also
+// needs a good disk of each.
 func (w World) hasHome(v *volume.Volume, p Pod, withDisk bool) bool {
 	return slices.ContainsFunc(v.Members, func(m volume.Member) bool {
 		lacks := func(o *volume.Volume) bool {
@@ -172,7 +173,8 @@ func (p *placement) hostFor(pod Pod) (host *Node) {
 	return host
 }
 
-// restock gives a member without a disk one: if the volume has too few, or if its pod runs there and nowhere with its data.
+// addDisk gives a disk to a member that has none: if the volume has too few copies, or if its pod runs on that member
+// and cannot run on a node with the data.
 func (p *placement) restock(overdue Overdue) Step {
 	v, w, user := p.v, p.w, p.w.User(p.v)
 	lacksDisk := disksOf(v) < v.Copies

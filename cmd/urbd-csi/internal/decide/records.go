@@ -96,7 +96,7 @@ func (w World) Overtaken(v *volume.Volume) *volume.Volume {
 	}
 	next := v.Next()
 	next.Generation = lone.Generation + 1
-	if lone.Phase == volume.Ready && slices.Equal(lone.Members, v.Members) { // In doubt it is never formatted again.
+	if lone.Phase == volume.Ready && slices.Equal(lone.Members, v.Members) { // The record may be true, so the volume must never be formatted again.
 		next.Phase = volume.Ready
 	}
 	return next

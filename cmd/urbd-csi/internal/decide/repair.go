@@ -10,13 +10,13 @@ import (
 )
 
 const (
-	// failurePatience lets a disk be attached after a boot, and a Node be registered again.
+	// failureGracePeriod lets a disk be attached after a boot, and a Node be registered again.
 	failurePatience = 30 * time.Second
-	// creationPatience ends a creation that does not succeed, or for which nobody asks any more.
+	// creationTimeout ends a creation that does not succeed, or for which nobody asks any more.
 	creationPatience = 10 * time.Minute
-	// startPatience lets the scheduler try the nodes with disks first.
+	// startGracePeriod lets the scheduler try the nodes with disks first.
 	startPatience = 3 * time.Second
-	// remotePatience keeps the data from following a pod that only passes by.
+	// remoteGracePeriod keeps the data from following a pod that runs on a node only briefly.
 	remotePatience = time.Minute
 )
 
@@ -54,7 +54,8 @@ type Overdue struct {
 	Remote   bool // A pod runs on a node without a disk, and cannot run on one that has its data.
 }
 
-// OverdueOf finds the members that should be replaced. A cordoned node is away by somebody's will.
+// OverdueOf finds the conditions of a volume that have outlasted their grace periods. A cordoned node is away on
+// purpose, so it is not replaced.
 func OverdueOf(v *volume.Volume, w World, pods []Pod, t *Timers, patience time.Duration) (o Overdue) {
 	pod, user := firstPod(pods), w.User(v)
 	o.Start = t.Lasts(v.ID, "", "start", pod.IsStuck && user == "", startPatience)
@@ -111,7 +112,7 @@ func Next(v *volume.Volume, w World, all []*volume.Volume, wishes Wishes, overdu
 func nextOfDeletion(v *volume.Volume, w World) Step {
 	holders, known := w.Holders(v.ID), slices.Concat(v.Members, v.Former)
 	isKnown := func(name string) bool { return len(without(known, name)) < len(known) }
-	// A stranger comes last, so that it cannot hold the others up.
+	// A node that the Secret does not list comes last, so that it cannot hold the others up.
 	slices.SortStableFunc(holders, func(a, b string) int { return int(count(isKnown(b)) - count(isKnown(a))) })
 	if i := slices.IndexFunc(holders, func(name string) bool { return isKnown(name) && w.Copy(name, v.ID).IsPrimary }); i >= 0 {
 		return Step{Action: Remove, Node: holders[i]} // It refuses if a pod has the volume, and then the others stay too.
@@ -218,7 +219,7 @@ func (p *placement) besideWitness() (m volume.Member, isFound bool) {
 	return m, isFound && p.hostsWitness(p.w[m.Node])
 }
 
-// mayInherit reports whether a member without a disk can get one.
+// mayGetDisk reports whether a member without a disk can get one.
 func (p *placement) mayInherit(m volume.Member) bool {
 	c := p.w.Copy(m.Node, p.v.ID)
 	return !m.Disk && c != nil && c.DiskSize == 0 && !p.w[m.Node].IsEvacuated && p.objectionToDisk(p.w[m.Node]) == ""
@@ -297,7 +298,7 @@ func (p *placement) clean(Overdue) Step {
 	return Step{}
 }
 
-// complete gives a third member to a volume that has only two. restock gives it a disk if one is missing.
+// complete gives a third member to a volume that has only two. addDisk gives it a disk if a copy is missing.
 func (p *placement) complete(Overdue) Step {
 	if len(p.v.Members) >= membersOf(p.v) || !p.w.IsWhole(p.v) {
 		return Step{}

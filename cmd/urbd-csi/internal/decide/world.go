@@ -1,7 +1,7 @@
-// Package decide has the controller's decisions. They are functions of what the Secrets want and the agents report, with
-// no I/O and no clock of their own.
+// Package decide has the controller's decisions. They are functions of what the Secrets want and the agents report,
+// with no I/O and no clock of their own.
 //
-//	world.go      the nodes, and who is away
+//	world.go      the nodes, and which of them are away
 //	records.go    which record counts
 //	place.go      the number and the members of a new volume
 //	pods.go       which nodes may run a pod, and how a volume follows its pod
@@ -9,11 +9,11 @@
 //	drain.go      which nodes must stay, and how one is emptied
 //	rescue.go     how a volume goes on from its last disk
 //	repair.go     what is rebuilt, cleaned and forgotten
-//	archives.go   which node stores a state, and when
-//	condition.go  what people are told
+//	archives.go   which node stores a backup, and when
+//	condition.go  the health that people are shown
 //
-// No decision can cost a write: a majority elects the Primary, and apply refuses to take the last good copy. Only the
-// removal of a copy rests on this package, and needs DeleteVolume or a volume that is whole without that copy.
+// No decision can lose a write: a majority elects the Primary, and apply refuses to remove the last good copy. Only the
+// removal of a copy depends on this package, and that needs DeleteVolume or a volume that is whole without the copy.
 package decide
 
 import (
@@ -25,7 +25,7 @@ import (
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
 )
 
-// A Node is one of Kubernetes, with the word of its agent.
+// A Node is a Kubernetes Node, together with the last report of its agent.
 type Node struct {
 	Name        string
 	Topology    string // The value of volume.NodeLabel. It is empty if no agent has ever run there.
@@ -44,7 +44,7 @@ type Node struct {
 	// Refuses says that the machine lives, and that no agent listens there. That is so while its pod is replaced.
 	Refuses   bool
 	Silence   string // Why Report is nil.
-	Declines  bool   // The agent itself has said that.
+	Declines  bool   // The agent has answered with an error, which is in Silence.
 	SilentFor time.Duration
 }
 
@@ -70,7 +70,7 @@ func (w World) Sorted() (all []*Node) {
 	return all
 }
 
-// Answers reports whether the agent of a node does.
+// Answers reports whether the agent of a node answers.
 func (w World) Answers(node string) bool { return w[node] != nil && w[node].Report != nil }
 
 // Serves reports whether both the agent and the daemon of a node answer.

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	holdLabel     = "urbd.github.io/guard" // Its value is a decide.Hold.
+	holdLabel     = "urbd.github.io/guard" // Its value is a decide.GuardClass.
 	whyAnnotation = "urbd.github.io/why"
 )
 
@@ -141,7 +141,7 @@ func (c *Cluster) changeGuard(ctx context.Context, t *core.PodTemplate, p *core.
 	return c.core.Patch(types.StrategicMergePatchType).Namespace(c.namespace).Resource("pods").Name(p.Name).Body(patch).Do(ctx).Error()
 }
 
-// setBudget keeps so many of the guards that have one of some holds.
+// setBudget makes the disruption budget that keeps at least so many of the guards of some classes.
 func (c *Cluster) setBudget(ctx context.Context, t *core.PodTemplate, least int, holds ...decide.Hold) error {
 	b := &policy.PodDisruptionBudget{Name: t.Name + "-" + string(holds[0]), OwnerReferences: ownedBy(t)}
 	if err := c.budgets.Get().Namespace(c.namespace).Resource("poddisruptionbudgets").Name(b.Name).Do(ctx).Into(b); unlessGone(err) != nil {

@@ -18,7 +18,8 @@ const (
 	leaseDuration = 15 * time.Second
 	leaseDeadline = 10 * time.Second
 	leasePeriod   = 2 * time.Second
-	// reachAnnotation says how many agents the holder hears. A controller that has heard more for reachPatience takes the Lease.
+	// reachAnnotation says how many agents the holder reaches. A controller that has reached more for reachGracePeriod
+	// takes the Lease.
 	reachAnnotation = "urbd.github.io/agents"
 	reachPatience   = 5 * time.Second
 )

@@ -9,8 +9,8 @@ import (
 	"k8s.io/klog/v2"
 )
 
-// canRun is the one judgement of whether a pod can start on a node, by taints, selectors and readiness. It knows nothing of
-// requests and of other pods.
+// canRun is the only place that decides whether a pod can start on a node, by taints, selectors and readiness. It knows
+// nothing of resource requests and of other pods.
 func canRun(p *core.Pod, n *core.Node) bool {
 	taints := n.Spec.Taints
 	if n.Spec.Unschedulable { // Its taint comes a moment later.

@@ -35,7 +35,7 @@ func NewCertificates() (controller, agent map[string][]byte) {
 	return filesOf(ControllerName), filesOf(AgentName)
 }
 
-// certain is for calls that fail only with wrong arguments.
+// must is for calls that fail only with wrong arguments.
 func certain[T any](value T, err error) T {
 	if err != nil {
 		panic(err)

@@ -107,7 +107,7 @@ func (c *Client) Report(ctx context.Context, from Target, only string) (r *volum
 	return r, nil
 }
 
-// Findings asks an agent for urbd's judgement of its node.
+// Findings asks an agent for the health of its node and its volumes.
 func (c *Client) Findings(ctx context.Context, from Target) (f *volume.Findings, err error) {
 	f = &volume.Findings{}
 	_, err = c.get(ctx, from, "findings", f)

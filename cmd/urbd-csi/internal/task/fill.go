@@ -16,8 +16,8 @@ import (
 	"github.com/urbd/urbd/internal/view"
 )
 
-// fill writes a state, or a frozen view of another volume, to a new volume of which this node is Primary. The daemons need not
-// remember that, because no pod gets a volume that is being created.
+// fill writes a backup, or a frozen view of another volume, to a new volume of which this node is Primary. The daemons
+// need not remember an unfinished restore, because no pod gets a volume that is being created.
 func (r *run) fill(ctx context.Context) error {
 	if h, isState := volume.ParseHandle(r.Target.Source); isState {
 		return r.restore(ctx, h)
@@ -31,7 +31,8 @@ func (r *run) fill(ctx context.Context) error {
 	return r.write(ctx, viewSource{from}, from.Size())
 }
 
-// restore puts the repository in doubt if the state is damaged, because each further snapshot would share the damaged data.
+// restore marks the repository as suspect if the backup is damaged, because each further snapshot would share the
+// damaged data.
 func (r *run) restore(ctx context.Context, h volume.Handle) error {
 	place := r.place(h.Volume)
 	from, err := place.Open(ctx, h.Name, io.Discard)
@@ -43,12 +44,12 @@ func (r *run) restore(ctx context.Context, h volume.Handle) error {
 		return err
 	}
 	if from.State().Damage == "" {
-		_ = place.Suspect(ctx, h.Name, io.Discard) // The keys may only read, and the user hears of the damage in any case.
+		_ = place.Suspect(ctx, h.Name, io.Discard) // The credentials may be read-only, and the user hears of the damage in any case.
 	}
 	return fmt.Errorf("%w. Take another state, or mend the repository and run '%s'", err, RepairCommand(h.Volume))
 }
 
-// openPatience is for udev, which has a device open for a moment after its promotion.
+// openTimeout is for udev, which has a device open for a moment after its promotion.
 const openPatience = 10 * time.Second
 
 func (r *run) write(ctx context.Context, from restore.Source, size int64) error {

@@ -94,7 +94,8 @@ func (r *run) progress(done, total int64) {
 
 var isSecretName = pattern.Lazy(`KEY|PASSWORD|SECRET|TOKEN|SAS`)
 
-// explain returns the text of an error for logs and events. It may have words of the store, which may repeat a key.
+// explain returns the text of an error for logs and events. It removes the credentials, which an error of the object
+// store may quote.
 func (r *run) explain(err error) string {
 	if errors.Is(err, restic.ErrPassword) {
 		return "the password does not open the repositories in " + r.Location.Address + ". Check RESTIC_PASSWORD in the Secret that the chart's csi.backup.secret names"

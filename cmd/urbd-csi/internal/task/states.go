@@ -18,13 +18,13 @@ import (
 	"github.com/urbd/urbd/internal/view"
 )
 
-// This file has the tasks on the location. That has a repository for each volume, which is named by the volume's id, and one
-// that lists them.
+// This file has the tasks on the backup location. The location has a repository for each volume, which is named by the
+// volume's id, and the register, a repository that lists the volumes.
 
 // These names are part of every location.
 const (
 	registerName    = "register"
-	descriptionName = "claim.json" // An attachment of each state.
+	descriptionName = "claim.json" // An attachment of each backup.
 )
 
 var descriptions = stored.Kind{Next: "Choose another state"}
@@ -61,8 +61,8 @@ func (r *run) store(ctx context.Context) error {
 	}
 	result, err := backup.Run(ctx, o)
 	if !isCut && (errors.Is(err, backup.ErrForeign) || errors.Is(err, model.ErrOlder)) {
-		// The repository has the volume's id, and the view has quorum. So the volume has been rescued, or has had more generations
-		// than a disk remembers. A state with writes that the volume has lost is pinned.
+		// The repository has the volume's id, and the view has quorum. So the volume has been rescued, or has had more
+		// generations than a disk remembers. A backup with writes that the volume has lost is pinned.
 		o.Force = true
 		result, err = backup.Run(ctx, o)
 	}
@@ -81,7 +81,7 @@ func stateOf(s model.State) State {
 	return State{Name: s.Name(), Snapshots: s.Snapshots(), Time: s.Time, Bytes: s.Volumes[0].Size, IsDamaged: s.Damage != ""}
 }
 
-// find returns nil if the store answers, and has no such state.
+// find returns nil if the backup location answers, and has no such backup.
 func (r *run) find(ctx context.Context, id, name string) (*State, error) {
 	place := r.place(id)
 	from, failure := place.Open(ctx, name, io.Discard)
@@ -123,7 +123,7 @@ func (r *run) tellStates(l model.Listing) {
 	})
 }
 
-// RepairCommand returns the command that gives the task Mend for a volume.
+// RepairCommand returns the command that runs the task Repair for a volume.
 func RepairCommand(id string) string { return "urbd-csi repair " + id }
 
 func (r *run) mend(ctx context.Context) error {

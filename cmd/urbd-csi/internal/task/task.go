@@ -23,15 +23,15 @@ type Kind string
 // The kinds.
 const (
 	Flush Kind = "flush" // writes what the kernel has cached of Volume; the agent does that itself
-	Store Kind = "store" // adds a state to the repository of Volume, which is the snapshot Name unless that is empty
+	Store Kind = "store" // adds a backup to the repository of Volume, which is the snapshot Name unless that is empty
 	Fill  Kind = "fill"  // gives Target the data of its source
 
-	Look  Kind = "look"  // finds the state Name, or with "" the newest one
-	List  Kind = "list"  // finds all states, without their descriptions
-	Hold  Kind = "hold"  // makes a snapshot of the state Name, which is called as volume.Handle.Keeper says
-	Tidy  Kind = "tidy"  // takes the names in Release from their states, and frees the room of all that Keep does not keep
-	Empty Kind = "empty" // removes all states, unless one is a snapshot whose name is not in Release
-	Mend  Kind = "mend"  // reads all of the repository, ends its doubt if that is whole, and finds all states
+	Look  Kind = "look"  // finds the backup Name, or with "" the newest one
+	List  Kind = "list"  // finds all backups, without their descriptions
+	Hold  Kind = "hold"  // pins the backup Name, as the snapshot that volume.Handle.PinName names
+	Tidy  Kind = "tidy"  // deletes the snapshots in Release, and frees the space of all that the retention policy does not keep
+	Empty Kind = "empty" // removes all backups, unless one is a snapshot whose name is not in Release
+	Mend  Kind = "mend"  // reads all of the repository, clears its mark as suspect if it is intact, and finds all backups
 
 	Entries Kind = "entries" // finds the volumes in the register
 	Enter   Kind = "enter"   // adds Volume to the register
@@ -58,7 +58,7 @@ type Task struct {
 	Volume      string         `json:"volume,omitempty"`
 	Name        string         `json:"name,omitempty"`
 	Description *Description   `json:"description,omitempty"`
-	Keep        *model.Keep    `json:"keep,omitempty"` // If it is not nil, it is the repository's rule from now on.
+	Keep        *model.Keep    `json:"keep,omitempty"` // If it is not nil, it is the repository's retention policy from now on.
 	Release     []string       `json:"release,omitempty"`
 	Target      *volume.Volume `json:"target,omitempty"`
 	IsBlank     bool           `json:"blank,omitempty"` // Nothing has been written to Target yet, so it has zeroes.
@@ -80,13 +80,13 @@ type Outcome struct {
 	IsKnown  bool   `json:"known"` // The agent has begun the task, and has not been restarted since.
 	HasEnded bool   `json:"ended,omitempty"`
 	Failure  string `json:"failure,omitempty"`
-	IsUnfit  bool   `json:"unfit,omitempty"` // Another node may not fail.
+	IsUnfit  bool   `json:"unfit,omitempty"` // The cause lies with this node, so another node may succeed.
 
 	IsDamaged bool `json:"damaged,omitempty"` // The repository is the cause, so a further try fails too.
 
 	Done  int64     `json:"done,omitempty"` // Both are in bytes.
 	Total int64     `json:"total,omitempty"`
-	Cut   time.Time `json:"cut,omitzero"` // The instant of the state that Store adds.
+	Cut   time.Time `json:"cut,omitzero"` // The instant of the backup that Store adds.
 
 	Repository string `json:"repository,omitempty"` // The ID of the one that Store has added to.
 
@@ -95,7 +95,7 @@ type Outcome struct {
 	IsEmpty bool     `json:"empty,omitempty"`
 }
 
-// A State is one in the repository of a volume.
+// A Backup is a backup or a snapshot in the repository of a volume.
 type State struct {
 	Name      string    `json:"name"`
 	Snapshots []string  `json:"snapshots,omitempty"`
@@ -106,7 +106,7 @@ type State struct {
 	Description Description `json:"description"`
 }
 
-// A Description is stored with each state. It has all that another cluster needs to make the claim again.
+// A Description is stored with each backup. It has all that another cluster needs to make the claim again.
 type Description struct {
 	Namespace  string `json:"namespace,omitempty"`
 	Claim      string `json:"claim,omitempty"`
@@ -116,5 +116,5 @@ type Description struct {
 	Size   int64  `json:"size"`
 	FS     string `json:"fs,omitempty"` // It is empty for a raw block device.
 	Sector int    `json:"sector"`
-	Origin string `json:"origin,omitempty"` // The volume with whose data, or state, this one has begun.
+	Origin string `json:"origin,omitempty"` // The volume from whose data or backup this volume was filled.
 }

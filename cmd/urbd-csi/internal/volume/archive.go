@@ -13,11 +13,11 @@ import (
 	"github.com/urbd/urbd/internal/pattern"
 )
 
-// A Handle names a state in the repository of a volume. Its text is CSI's id of a snapshot. It needs nothing of the cluster
-// that has made it, so it also opens in another one.
+// A Handle names a backup or a snapshot in the repository of a volume. Its text is CSI's id of a snapshot. It needs
+// nothing of the cluster that has made it, so it also opens in another one.
 type Handle struct {
 	Volume string
-	Name   string // That of a snapshot, or the name that the state has by its instant and its number.
+	Name   string // The name of a snapshot, or that of a backup, which has its instant and its number.
 }
 
 func (h Handle) String() string { return h.Volume + "@" + h.Name }
@@ -34,11 +34,12 @@ func ParseHandle(text string) (_ Handle, isHandle bool) {
 	return h, IsID(id) && (h.IsSnapshot() || isStateName().MatchString(name))
 }
 
-// IsSnapshot reports whether the name keeps the state. Any other state goes by the rule of its repeated backup.
+// IsSnapshot reports whether the handle names a snapshot, which stays until it is deleted. A backup is subject to the
+// retention policy.
 func (h Handle) IsSnapshot() bool { return isSnapshotName().MatchString(h.Name) }
 
-// Keeper returns the name of the snapshot that keeps the state for Kubernetes. A state that is named by its instant becomes
-// a snapshot for as long as a VolumeSnapshotContent has its handle.
+// PinName returns the name of the snapshot that keeps the handle's data for Kubernetes. A backup is pinned as a
+// snapshot for as long as a VolumeSnapshotContent has its handle.
 func (h Handle) Keeper() string {
 	if h.IsSnapshot() {
 		return h.Name
@@ -55,17 +56,17 @@ func SnapshotNameFor(name string) string {
 	return fmt.Sprintf("s-%x", sum[:16])
 }
 
-// A Schedule is the repeated backup of a volume.
+// A Schedule has the period and the retention policy of a volume's backups.
 type Schedule struct {
 	Seconds int64      `json:"seconds"` // The period.
 	Keep    model.Keep `json:"keep"`
 	Since   int64      `json:"since"` // When the volume was asked for, in seconds since 1970.
 }
 
-// Period is the time from the instant of one state to the beginning of the next backup.
+// Period is the time from the instant of one backup to the beginning of the next.
 func (s *Schedule) Period() time.Duration { return time.Duration(s.Seconds) * time.Second }
 
-// Patience is the age from which the newest state is too old.
+// MaxAge is the age from which the newest backup is too old.
 func (s *Schedule) Patience() time.Duration {
 	return (&farcopy.Schedule{Seconds: s.Seconds}).Patience()
 }
@@ -78,17 +79,17 @@ type Archive struct {
 	IsDisposable bool       `json:"disposable,omitempty"`
 	Snapshots    []Snapshot `json:"snapshots,omitempty"` // In the order in which they were asked for.
 
-	Newest  time.Time `json:"newest,omitzero"`   // The instant of the last repeated backup. A snapshot applies no rule, and reads nothing back.
-	Sender  string    `json:"sender,omitempty"`  // The node that was last asked for a state. Its daemon notes what changes.
+	Newest  time.Time `json:"newest,omitzero"`   // The instant of the last scheduled backup. A snapshot applies no retention policy, and verifies nothing.
+	Sender  string    `json:"sender,omitempty"`  // The node that was last asked for a backup. Its daemon tracks the changed blocks.
 	Unfit   string    `json:"unfit,omitempty"`   // The node that was last found unfit for that.
 	Trouble string    `json:"trouble,omitempty"` // Why the last work on the repository has failed.
 
-	Repository string `json:"repository,omitempty"` // The ID of the one that has got the last state.
+	Repository string `json:"repository,omitempty"` // The ID of the repository that has got the last backup.
 
 	Version string `json:"-"` // That of the Secret. It is empty if there is none.
 }
 
-// A Snapshot is asked for, then cut, and then ready or failed.
+// A Snapshot is asked for, then cut (its instant is fixed), and then ready or failed.
 type Snapshot struct {
 	Name string `json:"name"`
 	Size int64  `json:"size,omitempty"` // That of the volume.
@@ -125,8 +126,8 @@ func (a *Archive) Names(fits func(Snapshot) bool) (names []string) {
 	return names
 }
 
-// NoteRepository notes which repository has got a state. If that is another one than before, the earlier one has vanished, or
-// the location has changed. The newest backup is gone with it.
+// NoteRepository notes which repository has got a backup. If that is another one than before, the earlier repository
+// has vanished, or the backup location has changed. The newest backup is gone with it.
 func (a *Archive) NoteRepository(id string) {
 	if a.Repository != "" && id != "" && id != a.Repository {
 		a.Newest = time.Time{}

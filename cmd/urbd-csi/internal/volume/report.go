@@ -78,13 +78,13 @@ func (c *Copy) IsReady() bool { return c != nil && c.Record != nil && c.Record.P
 // IsQuorate reports whether the node is among most of the members. c may be nil.
 func (c *Copy) IsQuorate() bool { return c != nil && c.IsUp && c.HasQuorum }
 
-// Findings are what urbd's own judgement says on a node, and what the agent adds about the file systems.
+// Findings are what "urbdadm health" finds on a node, and what the agent adds about the file systems.
 type Findings struct {
 	Problems []string             `json:"problems,omitempty"` // They concern the whole node.
 	Volumes  map[string][]Finding `json:"volumes,omitempty"`  // By the volumes' ids.
 	// Harms say for some volumes why "urbdadm may-stop" refuses.
 	Harms map[string]string `json:"harms,omitempty"`
-	// Unknown says why there is no judgement. It is empty if there is one.
+	// Unknown says why the node could not be checked. It is empty if it could.
 	Unknown string `json:"unknown,omitempty"`
 }
 

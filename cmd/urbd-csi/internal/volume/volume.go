@@ -54,10 +54,11 @@ type Volume struct {
 	Copies    int    `json:"copies"`
 	Group     string `json:"group,omitempty"` // The volume group of LVM that has the disks. It is empty for files.
 
-	// Source is the handle of the state, or the id of the volume, whose data take the place of mkfs. Sector is that of the source.
+	// Source is the handle of the backup, or the id of the volume, whose data take the place of mkfs. Sector is the
+	// sector size of the source.
 	Source string    `json:"source,omitempty"`
 	Sector int       `json:"sector,omitempty"`
-	Backup *Schedule `json:"backup,omitempty"` // It is nil without repeated backups.
+	Backup *Schedule `json:"backup,omitempty"` // It is nil without scheduled backups.
 
 	Members  []Member `json:"members"`
 	Former   []Member `json:"former,omitempty"`   // These nodes may still have something of the volume.

@@ -12,19 +12,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Patience is how long requests wait for a server that is gone, before they fail.
+// ReconnectTimeout is how long requests wait for a server that is gone before they fail.
 const Patience = time.Minute
 
 const (
 	dialPause = 100 * time.Millisecond
 
-	// The kernel takes no connection before it has noticed the end of the last, and doesn't say
-	// whether it did. One that it has is ignored, so each is offered again for a while.
+	// The kernel accepts a new connection only after it has noticed the end of the last one, and does not say whether
+	// it has accepted. It ignores a connection that it has already, so each connection is offered several times.
 	offers     = 10
 	offerPause = 500 * time.Millisecond
 
-	// requeueAfter is the kernel's timer of a request. Only at its end is one repeated that was sent
-	// over a connection that has broken since.
+	// requeueAfter is the kernel's timeout for a request. The kernel resends a request whose connection has broken only
+	// when this timeout expires.
 	requeueAfter = 5 * time.Second
 )
 
@@ -35,10 +35,10 @@ type Device struct {
 	driver   driver
 	patience time.Duration
 	export   export
-	conn     *os.File // the kernel has it, too
+	conn     *os.File // The kernel has a reference to this socket too.
 }
 
-// Connect makes device, /dev/nbdN, of the volume at a socket.
+// Connect turns device, which is /dev/nbdN, into a block device for the volume that is served at a socket.
 func Connect(socket, device string) (*Device, error) {
 	number, ok := strings.CutPrefix(device, "/dev/nbd")
 	index, err := strconv.ParseUint(number, 10, 31)
@@ -56,10 +56,10 @@ func Connect(socket, device string) (*Device, error) {
 	return d, nil
 }
 
-// Tune sets what the driver's defaults are wrong for. The device works without.
+// Tune corrects two defaults of the driver. The device also works if Tune fails.
 //
-// It gets no I/O scheduler: with one, a write that a signal interrupts may go on under another tag
-// than its header named, and a driver without Linux's "nbd: fix partial sending" hangs up on the reply.
+// The device gets no I/O scheduler. With a scheduler, a write that a signal interrupts may go on under another tag than
+// its header named, and a driver without Linux's "nbd: fix partial sending" hangs up on the reply.
 func (d *Device) Tune() error {
 	set := func(name, value string) error {
 		return os.WriteFile(fmt.Sprintf("/sys/block/nbd%d/queue/%s", d.index, name), []byte(value), 0)
@@ -84,7 +84,7 @@ func (d *Device) dial(deadline time.Time) (*os.File, export, error) {
 		return nil, export{}, fmt.Errorf("%w: is the resource up, and the volume a socket (urbdadm status)?", err)
 	}
 	defer c.Close()
-	_ = c.SetDeadline(deadline) // it fails as what follows does
+	_ = c.SetDeadline(deadline) // If this fails, the handshake fails too.
 	e, err := shakeHands(c, d.export.name)
 	switch {
 	case err != nil:
@@ -96,10 +96,10 @@ func (d *Device) dial(deadline time.Time) (*os.File, export, error) {
 	return f, e, err
 }
 
-// Keep gives the device a new connection whenever it has lost its own, and tells say. It returns
-// when the device is disconnected, with an error if the server stayed away.
+// Keep reconnects the device whenever it has lost its connection, and reports each such event to say. It returns when
+// the device is disconnected, with an error if the server has stayed away.
 func (d *Device) Keep(say func(string)) error {
-	defer func() { _ = d.conn.Close() }() // the kernel has its own
+	defer func() { _ = d.conn.Close() }() // The kernel has its own reference.
 	for again := 0; ; again = offers {
 		if err := d.awaitEnd(again); err != nil {
 			return err
@@ -115,7 +115,8 @@ func (d *Device) Keep(say func(string)) error {
 	}
 }
 
-// awaitEnd returns when the connection has ended. Meanwhile it offers it so many times more.
+// awaitEnd returns when the connection has ended. Meanwhile it offers the connection to the kernel again, that many
+// times.
 func (d *Device) awaitEnd(again int) error {
 	fd := int(d.conn.Fd())
 	for {
@@ -132,18 +133,19 @@ func (d *Device) awaitEnd(again int) error {
 			return nil
 		default:
 			again--
-			_ = d.driver.offer(fd) // a device that is gone ends the connection
+			_ = d.driver.offer(fd) // If the device is gone, the kernel ends the connection.
 		}
 	}
 }
 
-// reconnect tries until the device has a connection, or nobody wants one any more, or it is too late:
-// a file system that has seen errors is not to go on with what another node may have made of it.
+// reconnect dials until the device has a connection, the device is disconnected, or the timeout has passed. It must not
+// reconnect later: a file system that has seen I/O errors must not go on with data that another node may have changed
+// since.
 func (d *Device) reconnect() (ok bool, err error) {
 	for deadline := time.Now().Add(d.patience); d.driver.wanted(); time.Sleep(dialPause) {
 		conn, _, err := d.dial(deadline)
 		if err == nil {
-			_ = d.conn.Close() // it has ended
+			_ = d.conn.Close() // That connection has ended.
 			d.conn = conn
 			err = d.driver.offer(int(conn.Fd()))
 			return err == nil, err

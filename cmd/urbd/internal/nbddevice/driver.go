@@ -28,13 +28,13 @@ const (
 	sockFD   = 1
 )
 
-// driver is the kernel's client, for one device; tests have their own.
+// driver is the kernel's NBD client for one device. Tests have a fake.
 type driver interface {
-	// connect makes the device, whose requests wait for so long while it has no connection.
+	// connect creates the device. While the device has no connection, its requests wait for the timeout.
 	connect(fd int, e export, patience time.Duration) error
-	// offer gives it a connection, which it takes if it knows that it has lost its own.
+	// offer gives the device a new connection, which the kernel takes only if it knows that the old one is lost.
 	offer(fd int) error
-	// wanted tells whether the device is still the one that was made, and nobody has disconnected it.
+	// wanted reports whether the device is still the one that connect has created, and nobody has disconnected it.
 	wanted() bool
 }
 
@@ -42,7 +42,7 @@ type driver interface {
 type kernel struct {
 	family  uint16
 	index   uint32
-	backend string // the kernel refuses who doesn't name it: the number may be another device's by now
+	backend string // The kernel refuses commands without this name, because the index may belong to another device by now.
 }
 
 func openKernel(index uint32) (*kernel, error) {
@@ -87,5 +87,5 @@ func (k *kernel) connect(fd int, e export, patience time.Duration) error {
 
 func (k *kernel) offer(fd int) error { return k.command(cmdReconfigure, sockets(fd)) }
 
-// wanted changes nothing, which a device that was disconnected refuses.
+// wanted sends a reconfiguration that changes nothing. A device that was disconnected refuses it.
 func (k *kernel) wanted() bool { return !errors.Is(k.command(cmdReconfigure), unix.EINVAL) }

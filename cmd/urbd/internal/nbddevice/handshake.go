@@ -38,8 +38,8 @@ type export struct {
 	block uint32
 }
 
-// shakeHands agrees with a server on the export of that name, "": on the one that it has.
-// What follows on c are requests with simple replies, as the kernel makes them.
+// shakeHands negotiates the export with that name, or the server's only export if the name is empty. Afterwards c
+// carries requests with simple replies, as the kernel uses them.
 func shakeHands(c io.ReadWriter, name string) (e export, err error) {
 	var greeting struct {
 		Server, Option uint64
@@ -65,7 +65,7 @@ func shakeHands(c io.ReadWriter, name string) (e export, err error) {
 	return e, ask(c, optGo, wish, e.told)
 }
 
-// listed takes the name of an export: the volume's own is the one with a slash.
+// listed handles a reply to NBD_OPT_LIST. The volume's own name is the one with a slash.
 func (e *export) listed(kind uint32, b []byte) {
 	if kind != repServer || len(b) < 4 {
 		return
@@ -75,7 +75,7 @@ func (e *export) listed(kind uint32, b []byte) {
 	}
 }
 
-// told takes what the server says of the export.
+// told handles a reply to NBD_OPT_GO, which describes the export.
 func (e *export) told(kind uint32, b []byte) {
 	if kind != repInfo || len(b) < 12 {
 		return
@@ -88,7 +88,7 @@ func (e *export) told(kind uint32, b []byte) {
 	}
 }
 
-// ask sends an option, and hands its replies to each until the last.
+// ask sends an option, and calls each for every reply before the final acknowledgement.
 func ask(c io.ReadWriter, option uint32, data []byte, each func(kind uint32, b []byte)) error {
 	b := binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(nil, magicOption), option)
 	if _, err := c.Write(append(binary.BigEndian.AppendUint32(b, uint32(len(data))), data...)); err != nil {

@@ -13,7 +13,7 @@ func init() {
 		extra: []cmdOption{{name: "force", arg: getopt.Optional, help: "Accept a plain file as the device with the meta data."}}})
 }
 
-// acceptDisk leaves the administrator's word in the meta data, where the next attach finds it.
+// acceptDisk records the administrator's acceptance in the meta data, where the next attach finds it.
 func (a *app) acceptDisk(t target) []*call {
 	var out []*call
 	for _, v := range t.disks() {

@@ -11,13 +11,13 @@ import (
 	"github.com/urbd/urbd/internal/prose"
 )
 
-// running is what the server says about a resource: the output of show, parsed.
+// running is the configuration that the daemon has for a resource: the output of show, parsed.
 type running struct {
 	*config.ResourceSection
 	host *config.HostSection
 }
 
-// runningResource asks the server about a resource; nil if it knows none.
+// runningResource asks the daemon about a resource. It returns nil if that is not up.
 func (a *app) runningResource(name string) (*running, error) {
 	text, _, err := a.showOutput(name)
 	if err != nil {
@@ -50,8 +50,7 @@ func asRunning(r *config.ResourceSection) *running {
 	return run
 }
 
-// showOutput runs "show", also in a dry run. A server that isn't there knows
-// nothing; answered is false then.
+// showOutput runs "show", also in a dry run. Without a daemon the text is empty, and answered is false.
 func (a *app) showOutput(name string) (text []byte, answered bool, err error) {
 	if file := os.Getenv("FAKE_DRBDSETUP_SHOW"); file != "" {
 		text, err = os.ReadFile(file)
@@ -59,7 +58,7 @@ func (a *app) showOutput(name string) (text []byte, answered bool, err error) {
 	}
 	var out bytes.Buffer
 	c := setup(name, "show", name)
-	c.orElse = []*call{{}} // the reason of a failure is no news
+	c.orElse = []*call{{}} // A failure prints no message.
 	if code := a.child(c, &out); code != 0 {
 		return nil, false, nil
 	}
@@ -108,7 +107,7 @@ func listOf(s *config.Settings) config.List {
 	return s.List
 }
 
-// differ compares one resource with what runs of it.
+// differ compares the configuration of one resource with what the daemon runs.
 type differ struct {
 	a   *app
 	t   target
@@ -129,8 +128,8 @@ func (d *differ) resource() {
 	}
 }
 
-// same reports whether the options wanted are those that have holds, defaults
-// included. Options that the server doesn't know are left out of the question.
+// same reports whether the running options, have, equal the wanted ones, defaults included. It ignores options that the
+// daemon does not know.
 func same(wanted config.List, have *config.Settings, g config.Group) bool {
 	return len(differingOptions(wanted, have, g)) == 0
 }
@@ -153,7 +152,7 @@ func differingOptions(wanted config.List, have *config.Settings, g config.Group)
 	return names
 }
 
-// known drops the options that the server doesn't know.
+// known drops the options that the daemon does not know.
 func known(list config.List, have *config.Settings) config.List {
 	if have == nil {
 		return list
@@ -161,8 +160,8 @@ func known(list config.List, have *config.Settings) config.List {
 	return without(list, have.Unknown...)
 }
 
-// gone lists the running volumes that have to go, or to come back under another minor. Who
-// adjusts a single volume means no other, and --skip-disk leaves all of them alone.
+// gone lists the running volumes that have to go, or to come back under another minor. An adjust of a single volume
+// leaves the others alone, and --skip-disk leaves all of them alone.
 func (d *differ) gone() (all []*config.VolumeSection) {
 	if d.a.has("skip-disk") {
 		return nil
@@ -255,7 +254,7 @@ func (d *differ) diskOptions(v *config.Volume, is *config.VolumeSection) {
 	}
 	at := stageDisk
 	if before == "no" && after == "yes" {
-		at = stageDiskPrepUp // a new peer needs its place in it
+		at = stageDiskPrepUp // A new peer needs its slot in the bitmap.
 	}
 	list := known(without(diskOptionsOf(v), "size"), is.Options)
 	args := append([]string{itoa(v.Minor), "--set-defaults"}, optionArgs(list)...)

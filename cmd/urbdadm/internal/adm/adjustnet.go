@@ -9,16 +9,15 @@ import (
 	"github.com/urbd/urbd/control/config"
 )
 
-// turn is what one connection needs.
+// turn has the calls that adjust one connection.
 type turn struct {
 	stages
-	wait *call // for the peer to be there, if it is asked to connect; else nil
+	wait *call // It waits for the peer. It is nil unless the connection is asked to connect.
 }
 
-// connections queues the changes of connections: side by side where none is lost by
-// them. Where one is, while the node has a peer, they take turns, so that as few peers
-// as possible are gone at a time and quorum lasts: first who is not connected, then who
-// is, and those that the configuration doesn't name go last.
+// connections queues the changes of connections. They run side by side if none of them interrupts a connection.
+// Otherwise, while the node has a peer, they take turns, so that as few peers as possible are away at a time and quorum
+// lasts. Disconnected peers go first, then connected ones, and last those that the configuration no longer names.
 func (d *differ) connections(fresh map[int]bool) {
 	running := map[int]*config.ConnectionSection{}
 	connected := false
@@ -104,8 +103,8 @@ func (d *differ) queueTurns(turns []*turn, inOrder bool) {
 	}
 }
 
-// surplus returns the running connections that the configuration doesn't name. Who
-// adjusts a single connection means no other.
+// surplus returns the running connections that the configuration does not name. An adjust of a single connection leaves
+// the others alone.
 func (d *differ) surplus() []*config.ConnectionSection {
 	if d.t.onlyK != nil {
 		return nil
@@ -164,8 +163,8 @@ func standAlone(c *config.ConnectionSection) bool {
 	return c == nil || c.State == "" || c.State == "StandAlone"
 }
 
-// waitFor waits for the peer of k, as long as a living one may need. That it doesn't come
-// is no reason not to go on.
+// waitFor waits for the peer of k, for as long as a running peer may need. The command goes on if the peer does not
+// come.
 func (d *differ) waitFor(k config.Link) *call {
 	tenths := 0
 	for _, name := range []string{"socket-check-timeout", "ping-timeout"} {
@@ -205,7 +204,7 @@ func (d *differ) peerDevices(k config.Link, c *config.ConnectionSection, fresh m
 		if fresh[v.VNR] {
 			is = nil
 		}
-		unfinished := !listed && len(c.Paths) == 0 // whoever made it stopped half-way
+		unfinished := !listed && len(c.Paths) == 0 // An earlier command was interrupted while it made the connection.
 		if same(list, is, config.GroupPeerDevice) && sameRateLimit(list, is) && !unfinished {
 			continue
 		}
@@ -214,8 +213,8 @@ func (d *differ) peerDevices(k config.Link, c *config.ConnectionSection, fresh m
 	}
 }
 
-// paths queues new and surplus paths. If none of the running paths stays, or anyway, the
-// connection has to be interrupted; paths reports that.
+// paths queues the addition of new paths and the removal of surplus ones. It reports whether the connection has to be
+// interrupted, which it has if none of its running paths stays, or if anyway is set.
 func (d *differ) paths(k config.Link, c *config.ConnectionSection, t *turn, anyway bool) (interrupted bool) {
 	type pair struct{ here, there config.Address }
 	wanted, surplus := map[pair]bool{}, []pair(nil)
@@ -249,8 +248,8 @@ func (d *differ) paths(k config.Link, c *config.ConnectionSection, t *turn, anyw
 	return interrupted
 }
 
-// plain is an address as the server says it: the shortest form, with the number of
-// an interface for its name.
+// plain returns an address as the daemon prints it: in the shortest form, and with the index of an interface in place
+// of its name.
 func plain(a config.Address) config.Address {
 	ip, err := netip.ParseAddr(a.Addr)
 	if err != nil {

@@ -32,7 +32,7 @@ type app struct {
 	setup, meta    program
 	stdin          io.Reader
 	stdout, stderr io.Writer
-	many           bool // targets
+	many           bool // The command has many targets.
 	servers        servers
 	sources        nohandler.Note // What the configuration was read from.
 }
@@ -377,8 +377,8 @@ func (a *app) runCommand(cmd *command) int {
 	return worseExit(code, a.runDirect(cmd, targets))
 }
 
-// verifyFor checks what would go wrong only when cmd is half done: connections that
-// the server refuses, and the own addresses.
+// verifyFor checks in advance what would otherwise fail when cmd is half done: connections that the daemon refuses, and
+// this node's addresses.
 func (a *app) verifyFor(cmd *command, targets []target) (complaint string) {
 	switch cmd.name {
 	case "up", "adjust", "adjust-with-progress", "new-peer", "net-options":
@@ -396,7 +396,7 @@ func (a *app) verifyFor(cmd *command, targets []target) (complaint string) {
 		if len(a.opts.targets) == 0 || a.opts.targets[0] == "all" {
 			return a.checkAddresses(a.all())
 		}
-		if remark := a.checkAddresses(targets); remark != "" { // who names a resource wants to see it
+		if remark := a.checkAddresses(targets); remark != "" { // A user who names a resource wants to see the remark.
 			fmt.Fprintln(a.stderr, remark)
 		}
 	}
@@ -498,14 +498,13 @@ func (a *app) expand(cmd *command, arg string) ([]target, error) {
 	return []target{t}, cmd.accepts(arg, []target{t})
 }
 
-// serverKnows reports whether a resource is up that the configuration has
-// forgotten.
+// serverKnows reports whether a resource is up that the configuration no longer has.
 func (a *app) serverKnows(name string) bool {
 	run, err := a.runningResource(name)
 	return err == nil && run != nil
 }
 
-// accepts refuses targets that are more or less than cmd works on.
+// accepts refuses targets that are wider or narrower than the command's scope.
 func (c *command) accepts(arg string, targets []target) error {
 	if c.part {
 		return nil

@@ -68,8 +68,8 @@ func (a *app) areConfigured(cmd *command, args []string) bool {
 	return all
 }
 
-// checkJudged checks the arguments of health, may-stop and doctor that those commands do not look at: a volume, a
-// connection, and whatever stands beside "all". The commands themselves explain a resource that they do not find.
+// checkHealthArguments checks the arguments of health, may-stop and doctor that those commands would ignore: a volume,
+// a connection, and whatever stands beside "all". The commands themselves explain a resource that they do not find.
 func (a *app) checkJudged(cmd *command) bool {
 	besideAll := slices.Contains(a.opts.targets, "all")
 	ignored := slices.DeleteFunc(slices.Clone(a.opts.targets), func(arg string) bool { return arg == "all" || !besideAll && verb.ResourceOf(arg) == arg })

@@ -10,7 +10,7 @@ import (
 	"github.com/urbd/urbd/internal/proc/systemd"
 )
 
-// bootPatience is longer than the two minutes for which systemd waits for the network.
+// bootTimeout is longer than the two minutes for which systemd waits for the network.
 const bootPatience = 5 * time.Minute
 
 // awaitUnit has wait-connect and wait-sync wait until systemd has brought the resource up. Before that the daemon lacks

@@ -16,7 +16,7 @@ const (
 	toolShell // /bin/sh -c, for handlers
 )
 
-// patience says how long a call may take; see config.Global.CmdTimeout.
+// timeoutClass says which of the timeouts applies to a call. See config.Global.CmdTimeout.
 type patience uint8
 
 const (
@@ -30,7 +30,7 @@ const (
 type call struct {
 	tool     tool
 	args     []string
-	volume   *config.Volume // whose meta data it is about; their format, in args, is found when it is run
+	volume   *config.Volume // The volume whose meta data the call is about. Their format, in args, is found when the call is run.
 	res      string         // resource it is about
 	name     string         // command it belongs to, in messages
 	patience patience
@@ -59,7 +59,7 @@ func setup(res, name string, args ...string) *call {
 func meta(res string, v *config.Volume, before []string, name string, args ...string) *call {
 	all := append([]string{itoa(v.Minor), newFormat(), v.MetaDevice(), metaIndex(v, true)}, before...)
 	c := &call{tool: toolMeta, name: name, res: res, patience: forever, args: append(append(all, name), args...)}
-	if name != "create-md" { // which converts
+	if name != "create-md" { // create-md may convert the format, so it names the new one.
 		c.volume = v
 	}
 	return c
@@ -92,7 +92,7 @@ func patienceOf(name string) patience {
 	return medium
 }
 
-// or makes others run if c fails.
+// or makes the other calls run if c fails.
 func (c *call) or(others ...*call) *call {
 	c.orElse = others
 	return c

@@ -137,7 +137,7 @@ func addCommand(c command) {
 	commands = slices.Insert(commands, at, c)
 }
 
-func init() { // breaks the cycle from commands to help to commands
+func init() { // An init function breaks the initialisation cycle from commands to help to commands.
 	resource, net := []config.Group{config.GroupResource}, []config.Group{config.GroupNet}
 	disk, device := []config.Group{config.GroupDisk}, []config.Group{config.GroupDevice}
 	peerDevice := []config.Group{config.GroupPeerDevice}

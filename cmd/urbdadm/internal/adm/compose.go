@@ -111,7 +111,7 @@ func (a *app) newResource(t target) []*call {
 	return []*call{setup(t.res.Name, "new-resource", args...)}
 }
 
-// resourceOptions sets what the user says; adjust sets what the configuration says.
+// resourceOptions sets the options of the command line. Those of the configuration are left to adjust.
 func (a *app) resourceOptions(t target) []*call {
 	return []*call{setup(t.res.Name, "resource-options", append([]string{t.res.Name}, a.passOn()...)...)}
 }
@@ -145,8 +145,8 @@ func (a *app) newPeer(t target, k config.Link) *call {
 	return setup(t.res.Name, "new-peer", append(args, a.override(k.Net)...)...)
 }
 
-// name is the option that names the connection, unless the file has it, as the output of
-// show does.
+// peerName returns the option that names the connection, unless the file has that option itself, as the output of show
+// does.
 func peerName(k config.Link) []string {
 	if _, written := k.Net.Get(config.Find(config.SectionNet, "_name")); written {
 		return nil
@@ -230,8 +230,8 @@ func (a *app) attachCalls(t target) []*call {
 	return out
 }
 
-// attach looks for the meta data and applies the activity log first: a lower tool that
-// can't is no reason not to try, attach has the last word.
+// attach first looks for the meta data and applies the activity log. It goes on if those steps fail, because the attach
+// itself decides whether the disk is usable.
 func (a *app) attach(t target, v *config.Volume) []*call {
 	args := []string{itoa(v.Minor), v.Disk, v.MetaDevice(), metaIndex(v, false)}
 	return []*call{
@@ -241,9 +241,8 @@ func (a *app) attach(t target, v *config.Volume) []*call {
 	}
 }
 
-// diskOptionsOf returns the options of the disk of v. Whether it keeps a bitmap is one
-// of them, though the table has it among those of peer devices: there older
-// configurations mean it, and both are told.
+// diskOptionsOf returns the options of the disk of v. They include the option bitmap, which the table lists for peer
+// devices, because older configurations have it there. Both the disk and the peer device get it.
 func diskOptionsOf(v *config.Volume) config.List {
 	bitmap := config.Find(config.SectionDisk, "bitmap")
 	value, set := v.PeerDeviceOptions.Get(bitmap)
@@ -271,7 +270,7 @@ func (a *app) roleCalls(t target) []*call {
 		return []*call{setup(t.res.Name, "role", t.res.Name)}
 	}
 	c := setup(t.res.Name, "peer-role", t.res.Name, peerID(*t.onlyK))
-	c.name = "role" // its failure is an answer, too
+	c.name = "role" // As for "role", a failure is an answer, and gets no comment.
 	return []*call{c}
 }
 
@@ -311,8 +310,8 @@ func (a *app) createMD(t target) []*call {
 	return out
 }
 
-// withDisk names the peers that have a disk for a volume: meta data with a size are of a
-// volume that they know.
+// withDisk names the peers that have a disk for a volume. If the new meta data get a size, these peers know the volume
+// already.
 func withDisk(t target, vnr int) []string {
 	var ids []string
 	for _, k := range t.local.links() {
@@ -365,8 +364,8 @@ func (a *app) forgetPeer(t target) []*call {
 	return out
 }
 
-// generationCalls composes get-gi and show-gi: the server knows best, the meta
-// data of a detached volume come second.
+// generationCalls composes get-gi and show-gi. They ask the daemon first, and read the meta data of a detached volume
+// otherwise.
 func generationCalls(name string) func(*app, target) []*call {
 	return func(a *app, t target) []*call {
 		var out []*call

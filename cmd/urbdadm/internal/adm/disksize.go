@@ -79,7 +79,7 @@ func whyTooSmall(t target, v *config.Volume, shape md.Shape, blank bool) string 
 		return ""
 	}
 	if d := running[0].Device(uint32(v.VNR)); d == nil || d.Disk != nil && d.Disk.BackingDev == v.Disk {
-		return "" // An attached disk may hang, and would keep us.
+		return "" // An attached disk may hang, and would block the command.
 	}
 	return compareSizes(t, v, shape, health.SizeNeeded(&running[0], uint32(v.VNR), blank))
 }

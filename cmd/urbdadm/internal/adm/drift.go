@@ -15,9 +15,9 @@ import (
 	"github.com/urbd/urbd/internal/proc/shell"
 )
 
-// This file tells "health" in what a running resource differs from its configuration. It compares as adjust.go does,
-// but opens no disk, because a disk may hang. A disk that is detached and a connection that is StandAlone are states,
-// which health judges by itself.
+// This file tells "health" how a running resource differs from its configuration. It compares as adjust.go does, but
+// opens no disk, because a disk may hang. A detached disk and a StandAlone connection are states, which health checks
+// by itself.
 
 // drift compares one resource.
 type drift struct {

@@ -13,8 +13,8 @@ import (
 	"github.com/urbd/urbd/replication/md"
 )
 
-// newFormat is the version of the meta data that create-md makes: that of the module which
-// urbd is told to stand for.
+// newFormat returns the version of the meta data that create-md makes, which is that of the DRBD module that urbd
+// claims to be.
 func newFormat() string {
 	if build.Module()[0] == 8 {
 		return "v08"
@@ -22,8 +22,8 @@ func newFormat() string {
 	return "v09"
 }
 
-// formatOf is the version of the meta data that a volume has, as urbdmeta wants it named.
-// Pairs with a node of DRBD 8.4 have v08. Where there are none it is v09.
+// formatOf returns the version of a volume's meta data, as urbdmeta names it. A pair with a node of DRBD 8.4 has v08.
+// For a disk without meta data it returns v09.
 func formatOf(v *config.Volume) string {
 	if sb, err := superblockOf(v); err == nil && sb.Version == md.V08 {
 		return "v08"
@@ -34,8 +34,8 @@ func formatOf(v *config.Volume) string {
 // superblockOf reads the superblock of a volume whose disk is not attached.
 func superblockOf(v *config.Volume) (md.Superblock, error) { return readSuperblock(v, false) }
 
-// readSuperblock reads the superblock of a volume. Unless attached is set, it does not touch a disk that
-// the daemon has: that disk may hang, and would keep us. Tests have their own.
+// readSuperblock reads the superblock of a volume. Unless attached is set, it does not touch a disk that the daemon
+// has, because that disk may hang and block the command. Tests replace it.
 var readSuperblock = func(v *config.Volume, attached bool) (md.Superblock, error) {
 	place, how := placementOf(v), 0
 	if place == md.Internal && !attached {

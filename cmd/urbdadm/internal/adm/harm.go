@@ -13,8 +13,8 @@ import (
 	"github.com/urbd/urbd/internal/release"
 )
 
-// harmfulCommands says, for each command that may stop I/O, take away the only good copy, make a split brain or end
-// the promise, what it would cost for one target.
+// harmfulCommands has the commands that may stop I/O, take away the only good copy, cause a split brain, or end the
+// guarantee that no acknowledged write is lost. Each function says what the command would cost for one target.
 var harmfulCommands = map[string]func(a *app, t target, r *control.Resource) []health.Harm{
 	"down":       func(_ *app, _ target, r *control.Resource) []health.Harm { return health.HarmOfDown(r) },
 	"detach":     eachVolume(func(_ *app, r *control.Resource, v uint32) []health.Harm { return health.HarmOfLosingDisk(r, v, true) }),

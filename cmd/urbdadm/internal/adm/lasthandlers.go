@@ -138,7 +138,8 @@ func (a *app) lastHandlers(name, resource string) (*lasthandlers.Note, error) {
 	return note, nil
 }
 
-// putsResyncOff reports whether a repair of a split brain has yet to save what a resync would overwrite, and says so.
+// putsResyncOff reports whether the repair of a split brain has yet to save what a resync would overwrite, and prints
+// that reason.
 func (a *app) putsResyncOff(resource string) bool {
 	volume, err := strconv.Atoi(os.Getenv("DRBD_VOLUME"))
 	if err != nil || a.opts.dryRun || !splitbrain.Holds(runDir, resource, volume) {

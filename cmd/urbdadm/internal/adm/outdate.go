@@ -29,7 +29,8 @@ func (a *app) outdate(t target) []*call {
 	return out
 }
 
-// judgeOutdate returns the exit code for a disk that neither the daemon (online) nor urbdmeta (offline) has outdated.
+// outdateExitCode returns the exit code for a disk that neither the daemon (online) nor urbdmeta (offline) has
+// outdated.
 func (a *app) judgeOutdate(resource string, minor, online, offline int) int {
 	if online != exitBelowOutdated {
 		return offline

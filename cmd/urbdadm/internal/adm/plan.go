@@ -69,7 +69,7 @@ func (a *app) planAdjust(t target) (p *plan, err error) {
 	return p, p.compare()
 }
 
-// look asks the daemon what runs.
+// loadRunning asks the daemon for the running configuration.
 func (p *plan) look() error {
 	text, answered, err := p.a.showOutput(p.t.res.Name)
 	if err == nil {

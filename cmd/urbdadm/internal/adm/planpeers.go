@@ -43,7 +43,7 @@ type peerVolumeSnapshot struct {
 	Disk   string `json:"peer-disk-state"`
 	Paused string `json:"resync-suspended"`
 
-	// A Primary's own word on its quorum if this node left it in order. See genl.PeerDeviceStatistics.
+	// What the Primary itself says of its quorum if this node left it in order. See genl.PeerDeviceStatistics.
 	QuorumWithoutUs string `json:"quorum-without-this-node"`
 	// The absent disk is shown as Outdated, but its vote is missed.
 	StillCounts bool `json:"still-counts-for-quorum"`
@@ -94,9 +94,8 @@ func (s *snapshot) primaryPeer() *peerSnapshot {
 	return nil
 }
 
-// primaryReachesMore reports whether a peer is Primary, and says that it keeps quorum without us, while some node is
-// out of our sight. Only that Primary can then judge whether our copy is its last good one, and it refuses to let
-// go of that.
+// primaryReachesMore reports whether a peer is Primary and says that it keeps quorum without us, while we do not reach
+// some node. Only that Primary can then tell whether our copy is its last good one, and it refuses to give that up.
 func (s *snapshot) primaryReachesMore(vnr int) bool {
 	isUnseen := func(c peerSnapshot) bool { return !c.connected() }
 	primary := s.primaryPeer()
@@ -106,8 +105,8 @@ func (s *snapshot) primaryReachesMore(vnr int) bool {
 // removes reports whether the plan takes a peer away for good.
 func (p *plan) removes(id int) bool { return p.onPeer("del-peer", id) && !p.onPeer("new-peer", id) }
 
-// moments returns the sets of peers that the plan has away at the same time. Connections that are
-// interrupted take turns, and the peers that are removed go last.
+// absentSets returns the sets of peers that the plan has away at the same time. Connections that are interrupted take
+// turns, and the peers that are removed go last.
 func (p *plan) moments() (all [][]int) {
 	var removed []int
 	for _, c := range p.snapshot().Connections {

@@ -9,7 +9,8 @@ import (
 	"github.com/urbd/urbd/internal/health"
 )
 
-// This file finds out whether a command line would end the promise.
+// This file finds out whether a command line would end the guarantee that no acknowledged write is lost, which status
+// shows as "promise". That guarantee needs a record, and so a majority quorum and protocol C.
 
 // unfitQuorum returns the option quorum as a configuration has it if that value allows no record, and else "".
 func unfitQuorum(value string) string {

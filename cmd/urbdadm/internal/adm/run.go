@@ -25,8 +25,7 @@ const (
 	exitExecute = verb.ExitExecute
 )
 
-// defaultPatience is how long calls may take, in seconds, unless the global
-// section says otherwise.
+// defaultTimeouts are how long calls may take, in seconds, unless the global section says otherwise.
 var defaultPatience = [...]int{short: 5, medium: 121, long: 600}
 
 func (a *app) timeout(p patience) time.Duration {
@@ -123,8 +122,7 @@ func (a *app) show(c *call) {
 	}
 }
 
-// printLine prints c for who wants to run it by hand, as DRBD's tool does: with the
-// shared secret.
+// printLine prints c so that it can be run by hand. Like DRBD's tool, it includes the shared secret.
 func (a *app) printLine(c *call) {
 	argv, _ := a.argv(c)
 	fmt.Fprintln(a.stdout, line(argv))
@@ -177,7 +175,7 @@ func (a *app) child(c *call, out io.Writer) int {
 	return a.exitCode(err, ctx.Err() != nil, masked(argv), limit)
 }
 
-// exitCode says what became of a child, and tells the user if it is our business.
+// exitCode returns the exit code of a child, and prints a message if the child could not do that itself.
 func (a *app) exitCode(err error, late bool, argv []string, limit time.Duration) int {
 	exit, hasExited := errors.AsType[*exec.ExitError](err)
 	switch {
@@ -371,7 +369,8 @@ func handlerOf(res *config.Resource, name string) (program string, set bool) {
 	return program, set
 }
 
-// handlerCall is the run of a handler's program. What the server has put into the environment already wins over env.
+// handlerCall returns the run of a handler's program. Variables that the daemon has put into the environment win over
+// env.
 func handlerCall(name, resource, program string, env []string) *call {
 	env = slices.DeleteFunc(slices.Clone(env), func(e string) bool {
 		variable, _, _ := strings.Cut(e, "=")

@@ -6,8 +6,8 @@ import (
 	"github.com/urbd/urbd/internal/proc/shell"
 )
 
-// A shared secret is no argument of the setup tool: everybody may read those. It
-// goes through the environment, which only root reads.
+// A shared secret is never an argument of the setup tool, because everybody may read arguments. It goes through the
+// environment, which only root can read.
 const (
 	secretOption = "--shared-secret="
 	secretNotice = "--secret-from-environment" // in its place

@@ -7,16 +7,14 @@ import (
 	"github.com/urbd/urbd/internal/cli/series"
 )
 
-// manyTargets is from how many targets on a lower tool is started once, and not for each
-// call.
+// manyTargets is the number of targets from which a lower tool is started once for all calls, and not for each.
 const manyTargets = 8
 
-// servers are lower tools that do one call after the other, by path; nil for one that
-// does not.
+// servers are the lower tools that run a series of calls, by their paths. The value is nil for a tool that cannot.
 type servers map[string]*series.Tool
 
-// server returns the process that does c, nil if it needs one of its own: one that may
-// wait for long or ask the user, and tools that the user has named.
+// server returns the process that runs c in a series. It returns nil if c needs a process of its own: if it may wait
+// for long or ask the user, or if the user has named the tool.
 func (a *app) server(c *call, path string) *series.Tool {
 	switch {
 	case !a.many:

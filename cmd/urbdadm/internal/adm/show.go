@@ -61,7 +61,7 @@ func (a *app) perVolume(targets []target, text func(t target, v *config.Volume) 
 	return 0
 }
 
-// shDev prints names that udev makes; another one in the configuration is made by nobody.
+// shDev prints the device names that udev creates. Nothing creates a device with any other name in the configuration.
 func (a *app) shDev(targets []target) int {
 	return a.perVolume(targets, func(_ target, v *config.Volume) string { return "/dev/drbd" + itoa(v.Minor) })
 }
@@ -140,7 +140,7 @@ func (a *app) shListAdjustable(targets []target) int {
 	return 0
 }
 
-// shNop does nothing: that the configuration is valid has been found out.
+// shNop does nothing. Loading the configuration has already checked it.
 func (a *app) shNop([]target) int { return 0 }
 
 // shModParms prints what the kernel module would be loaded with.

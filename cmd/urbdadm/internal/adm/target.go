@@ -29,8 +29,8 @@ type target struct {
 	onlyK *config.Link   // nil: all connections
 }
 
-// implied tells whether the resource has one volume that nobody numbered: it is
-// meant where a volume is wanted and the resource named.
+// implied reports whether the resource has just one volume, without a number. The resource's name then also stands for
+// that volume.
 func (t target) implied() bool { return len(t.host.Volumes) == 1 && t.host.Volumes[0].Implicit }
 
 func (t target) volumes() []*config.Volume {

@@ -69,7 +69,7 @@ func (a *app) wayBack(name string, before *running) ([]*call, error) {
 	}), nil
 }
 
-// lockPatience is how long up and adjust wait for another one that works on the same resource.
+// lockTimeout is how long up and adjust wait for another run that works on the same resource.
 const lockPatience = 10 * time.Second
 
 // lockResources keeps other runs of up and adjust away from the targets, so that neither undoes the
@@ -89,7 +89,7 @@ func (a *app) lockResources(targets []target) (locked map[string]bool, unlock fu
 		lock := unix.Flock_t{Type: unix.F_WRLCK, Whence: io.SeekStart, Start: int64(crc32.ChecksumIEEE([]byte(t.res.Name))), Len: 1}
 		err := unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, &lock)
 		for err == unix.EAGAIN && time.Now().Before(end) {
-			time.Sleep(20 * time.Millisecond) // The call that waits has no time limit.
+			time.Sleep(20 * time.Millisecond) // The blocking call would have no timeout.
 			err = unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, &lock)
 		}
 		locked[t.res.Name] = err == nil

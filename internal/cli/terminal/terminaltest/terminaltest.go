@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// New returns the two ends of one: what a person has, and what a program has.
+// New returns the two ends of a pseudo-terminal: that of the person, and that of the program.
 func New(t testing.TB) (person, program *os.File) {
 	t.Helper()
 	person, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
