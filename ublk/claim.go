@@ -30,9 +30,9 @@ import (
 
 // report is what the helper says, one line of JSON.
 type report struct {
-	Err     string   `json:",omitempty"`
-	Holders []Holder `json:",omitempty"`
-	Lost    bool     `json:",omitempty"` // Err says why the page cache cannot be written.
+	Err     string   `json:"Err,omitempty"`
+	Holders []Holder `json:"Holders,omitempty"`
+	Lost    bool     `json:"Lost,omitempty"` // Err says why the page cache cannot be written.
 }
 
 // BusyError says who uses a disk.

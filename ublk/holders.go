@@ -21,13 +21,13 @@ import (
 // Holder is one user of a disk: a process with a descriptor, a mount, swap, or
 // a device stacked on it.
 type Holder struct {
-	PID   int       // 0 for the kernel's own
-	Comm  string    // the process's name; "swap", or the name of the stacked device
-	How   string    // "open", "mounted on /srv", "swap", or what is stacked on the disk and how to end that
-	Mount string    // where the disk is mounted, "" if this is no mount
-	Since time.Time // The start of the process, and so the earliest time of the use. It is zero for the kernel's own.
+	PID   int       `json:"PID"`   // 0 for the kernel's own
+	Comm  string    `json:"Comm"`  // the process's name; "swap", or the name of the stacked device
+	How   string    `json:"How"`   // "open", "mounted on /srv", "swap", or what is stacked on the disk and how to end that
+	Mount string    `json:"Mount"` // where the disk is mounted, "" if this is no mount
+	Since time.Time `json:"Since"` // The start of the process, and so the earliest time of the use. It is zero for the kernel's own.
 
-	Writes bool // It is a mount for writing, or a stacked device that is not read-only.
+	Writes bool `json:"Writes"` // It is a mount for writing, or a stacked device that is not read-only.
 }
 
 func (h Holder) String() string {

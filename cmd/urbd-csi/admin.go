@@ -81,7 +81,7 @@ func repairCommand(flags *flag.FlagSet) func(context.Context) error {
 }
 
 func forgetCommand(flags *flag.FlagSet) func(context.Context) error {
-	yes := flags.Bool("yes", false, "Delete the states. Without it, nothing is changed.")
+	yes := flags.Bool("yes", false, "Delete the backups and snapshots. Without it, nothing is changed.")
 	return adminCommand(flags, &controller.Options{}, func(ctx context.Context, c *controller.Controller) error {
 		return c.Forget(ctx, flags.Arg(0), *yes, os.Stdout)
 	})

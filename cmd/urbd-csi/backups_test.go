@@ -111,7 +111,7 @@ func TestLongBackupsAndANewCluster(t *testing.T) {
 	files.bindTo("shop", "data-db-0")
 	raw.bindTo("lab", "disk")
 
-	t.Log("A class repeats its backups, and keeps states by its rule.")
+	t.Log("A class repeats its backups, and keeps them by its retention policy.")
 	files.awaitBackup(time.Time{})
 	files.startPod(alpha)
 	for _, text := range []string{"first", "second"} {
@@ -189,13 +189,13 @@ func TestLongBackupsAndANewCluster(t *testing.T) {
 		c.endPod(beta)
 	}
 
-	t.Log("An earlier state is named by its id.")
+	t.Log("An earlier backup is named by its id.")
 	earlier := s.recoverClaims(strings.Split(s.backups()[2], "\t")[2])["shop/data-db-0"]
 	earlier.startPod(beta)
 	earlier.expect(beta, "second")
 	earlier.endPod(beta)
 
-	t.Log("Only a command removes the states of a volume that this cluster has never had.")
+	t.Log("Only a command removes the backups of a volume that this cluster has never had.")
 	s.deleteSnapshot(snapshot)
 	for _, c := range []*claim{earlier, claims["shop/data-db-0"], claims["lab/disk"]} {
 		expectRefusal(t, "a volume that exists", s.running.Forget(t.Context(), c.id, true, t.Output()), "still exists")
@@ -244,7 +244,7 @@ func TestLongRecoverCostsNothing(t *testing.T) {
 		t.Errorf("the objects are (%v):\n%s", err, text)
 	}
 
-	t.Log("Nor does one from a template. One that was filled from a state of the claim does.")
+	t.Log("Nor does one from a template. One that was filled from a backup of the claim does.")
 	empty.delete()
 	oldState, template := strings.Split(s.backups()[1], "\t")[2], s.newClaim("template", "", 4*mib).create()
 	for i, source := range []string{template.id, oldState} {
@@ -267,7 +267,7 @@ func TestLongRecoverCostsNothing(t *testing.T) {
 	s.deleteSnapshot(state)
 	must(objectsOf(state))
 
-	t.Log("No state is offered that would go with the claim whose place it is to take.")
+	t.Log("No backup is offered that would go with the claim whose place it is to take.")
 	s.deleteSnapshot(id)
 	s.awaitSnapshots(c.id, 0)
 	if text, err := objectsOf("default"); text != "" || err == nil || !strings.Contains(err.Error(), "goes with") {
@@ -309,7 +309,7 @@ func TestLongUnfinishedBackups(t *testing.T) {
 		t.Errorf("the location has %q", lines)
 	}
 
-	t.Log("A snapshot does not take the place of a backup, which also sets the rule and reads the repository back.")
+	t.Log("A snapshot does not take the place of a backup, which also sets the retention policy and reads the repository back.")
 	c = unbound("busy")
 	c.snapshot("early")
 	if a := must(s.api.ReadArchive(t.Context(), c.id)); !a.Newest.IsZero() {
@@ -330,7 +330,7 @@ func TestLongRepair(t *testing.T) {
 	alpha.Shell(fmt.Sprintf("cp %s %s/saved; printf damage | dd of=%[1]s bs=1 seek=100 conv=notrunc status=none", pack, s.dir))
 	advice := "'urbd-csi repair " + c.id + "'"
 
-	t.Log("A claim from a damaged state fails with a final code, and no further snapshot builds on the damage.")
+	t.Log("A claim from a damaged backup fails with a final code, and no further snapshot builds on the damage.")
 	restored := s.newClaim("restored", "", 8*mib).from(id)
 	_, err := s.CreateVolume(t.Context(), restored.request)
 	expectCode(t, err, codes.DataLoss)
@@ -345,9 +345,9 @@ func TestLongRepair(t *testing.T) {
 		return nil
 	})
 	expectRefusal(t, "a recovery", s.running.Recover(t.Context(), "all", t.Output(), t.Output()), "is damaged")
-	expectRefusal(t, "a repair of what is not mended", s.running.Repair(t.Context(), c.id, t.Output()), "has found errors")
+	expectRefusal(t, "a repair of what is still damaged", s.running.Repair(t.Context(), c.id, t.Output()), "has found errors")
 
-	t.Log("The command ends the doubt when the repository is mended.")
+	t.Log("The command clears the mark when the repository is intact again.")
 	check(t, os.Rename(s.dir+"/saved", pack))
 	var out strings.Builder
 	if check(t, s.running.Repair(t.Context(), c.id, &out)); !strings.Contains(out.String(), "\nwhole\t"+c.id+"@") {

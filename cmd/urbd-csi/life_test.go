@@ -364,7 +364,7 @@ func BenchmarkClaims(b *testing.B) {
 	for round := 0; b.Loop(); round++ {
 		began := time.Now()
 		var all errgroup.Group
-		all.SetLimit(8) // That keeps the controller busy, and no call spends its patience in the queue.
+		all.SetLimit(8) // That keeps the controller busy, and no call spends its timeout in the queue.
 		for i := range 50 {
 			all.Go(func() error {
 				_, err := s.CreateVolume(b.Context(), s.newClaim(fmt.Sprint(round, "/", i), "ext4", 16*mib).request)

@@ -102,7 +102,7 @@ func main() { os.Exit(run(os.Args[1:])) }
 
 func run(args []string) int {
 	if len(args) == 0 || commands[args[0]].declare == nil {
-		fmt.Fprintf(os.Stderr, "urbd-csi %s\nusage: urbd-csi {agent|controller|health|rescue NAMESPACE/CLAIM|leftovers|remove VOLUME|backups|recover {all|NAMESPACE[/CLAIM]|STATE}|repair VOLUME|forget VOLUME} [--help]\n", version)
+		fmt.Fprintf(os.Stderr, "urbd-csi %s\nusage: urbd-csi {agent|controller|health|rescue NAMESPACE/CLAIM|leftovers|remove VOLUME|backups|recover {all|NAMESPACE[/CLAIM]|BACKUP}|repair VOLUME|forget VOLUME} [--help]\n", version)
 		return exitUsage
 	}
 	c, flags := commands[args[0]], flag.NewFlagSet("urbd-csi "+args[0], flag.ExitOnError)

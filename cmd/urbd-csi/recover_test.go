@@ -26,12 +26,12 @@ func TestLongStateOfAVolumeSnapshotStays(t *testing.T) {
 				return id
 			}
 		}
-		t.Fatalf("%s has no state", c.id)
+		t.Fatalf("%s has no backup", c.id)
 		return ""
 	}
 	isStored := func(id string) bool { return strings.Contains(strings.Join(s.backups(), ""), id+"\t") }
 
-	t.Log("The rule of the class removes the state only after the VolumeSnapshot.")
+	t.Log("The retention policy of the class removes the backup only after the VolumeSnapshot.")
 	c := s.newClaim("live", "", 4*mib).every("1h", "last=1")
 	must(s.CreateVolume(t.Context(), c.request))
 	c.bindTo("shop", "data")
@@ -39,24 +39,24 @@ func TestLongStateOfAVolumeSnapshotStays(t *testing.T) {
 	state := newestOf(c)
 	for range 2 { // The sidecar may ask again.
 		if !isReady(state) {
-			t.Fatal("the state is not ready")
+			t.Fatal("the backup is not ready")
 		}
 	}
 	c.backUp()
 	if !isStored(state) {
-		t.Fatal("the rule has removed the state")
+		t.Fatal("the retention policy has removed the backup")
 	}
 	s.deleteSnapshot(state)
 	s.awaitSnapshots(c.id, 0)
 	if isStored(state) {
-		t.Fatal("the state outlasts its VolumeSnapshot")
+		t.Fatal("the backup outlasts its VolumeSnapshot")
 	}
 
-	t.Log("The state also outlasts the snapshot that it was stored for, and its claim.")
+	t.Log("The backup also outlasts the snapshot that it was stored for, and its claim.")
 	plain := s.newClaim("plain", "", 4*mib).create()
 	snapshot := plain.snapshot("only")
 	if state = newestOf(plain); !isReady(state) {
-		t.Fatal("the state is not ready")
+		t.Fatal("the backup is not ready")
 	}
 	s.deleteSnapshot(snapshot)
 	plain.delete()

@@ -113,7 +113,7 @@ func TestLongSnapshotsOfEachKind(t *testing.T) {
 	s.deleteSnapshot(ids[0])
 	s.awaitSnapshots(c.id, 2)
 	if states := strings.Join(s.backups(), ""); strings.Count(states, c.id+"@") != 2 {
-		t.Errorf("the location should have two states of %s, and has:\n%s", c.id, states)
+		t.Errorf("the location should have two backups of %s, and has:\n%s", c.id, states)
 	}
 	_, err := s.CreateVolume(t.Context(), s.newClaim("deleted", "", 16*mib).from(ids[0]).request)
 	expectCode(t, err, codes.NotFound)
@@ -365,7 +365,7 @@ func TestLongInterruptedClone(t *testing.T) {
 	alpha.Shell("dd if=/dev/zero of=" + c.file() + " bs=1M seek=2 count=8 conv=notrunc,fsync status=none")
 	clone.create().expectSum(gamma, 12*mib, c.sum(alpha, 12*mib))
 
-	t.Log("A repository takes its volume also when that does not go on from the newest state, as after a rescue.")
+	t.Log("A repository takes its volume also when that does not go on from the newest backup, as after a rescue.")
 	clone.snapshot("before")
 	clone.delete()
 	s.await("the end of the clone", func() error {
@@ -423,7 +423,7 @@ func TestLongRestoresOfMissingStates(t *testing.T) {
 		t.Error(err)
 	}
 
-	t.Log("A restore whose state goes away ends with a final code, so the provisioner can give it up.")
+	t.Log("A restore whose backup goes away ends with a final code, so the provisioner can give it up.")
 	s.troubleStore(`[ "$1" != mount ] || rm -f "$RESTIC_REPOSITORY"/snapshots/*`)
 	restored := s.newClaim("restored", "", 4*mib).from(id)
 	call, cancel := context.WithTimeout(t.Context(), time.Minute)

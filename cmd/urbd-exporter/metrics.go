@@ -94,8 +94,8 @@ var (
 	goodCopies   = gauge("urbd_resource_good_copies", "How many UpToDate disks this node reaches, of the volume that has the fewest", ofResource)
 	requestWaits = gauge("urbd_device_oldest_request_seconds", "For how long the oldest request of an application has waited", ofDevice)
 
-	promise       = gauge("urbd_device_promise", "Whether the volume has a record, and so has urbd's promise", ofDevice)
-	promiseWanted = gauge("urbd_device_promise_wanted", "Whether the options of this node or of a connected peer ask for urbd's promise", ofDevice)
+	promise       = gauge("urbd_device_promise", "Whether the volume has a record, and so the guarantee that no acknowledged write is lost", ofDevice)
+	promiseWanted = gauge("urbd_device_promise_wanted", "Whether the options of this node or of a connected peer ask for that guarantee", ofDevice)
 
 	promoterUp      = gauge("urbd_service_promoter_up", "Whether this node's promoter of the resource's service is at work", ofResource)
 	serviceRuns     = gauge("urbd_service_running", "Whether the service runs on this node, with its addresses", ofResource)
@@ -104,23 +104,23 @@ var (
 	serviceFailures = gauge("urbd_service_failures", "How often in a row the service has failed on this node", ofResource)
 
 	scrubEnd      = gauge("urbd_scrub_last_end_timestamp_seconds", "When the last scrub ended that has compared every block on all disks", ofResource)
-	scrubBlocks   = gauge("urbd_scrub_last_blocks", "Blocks of 4 KiB in that scrub: differing, repaired of those, mended unreadable ones, and left as they were", ofResource, "result")
+	scrubBlocks   = gauge("urbd_scrub_last_blocks", "Blocks of 4 KiB in that scrub: differing, repaired of those, rewritten unreadable ones, and left as they were", ofResource, "result")
 	scrubOverdue  = gauge("urbd_scrub_overdue", "Whether the resource has gone for 45 days without such a scrub", ofResource)
 	scrubProgress = gauge("urbd_scrub_progress_ratio", "How far a scrub is in its pass, while it runs or waits", ofResource)
-	unreadable    = gauge("urbd_device_unreadable_places", "At how many places the disk cannot read at the moment", ofDevice)
-	badPlaces     = gauge("urbd_device_bad_places", "At how many places the disk has failed to read within a day, mended or not", ofDevice)
+	unreadable    = gauge("urbd_device_unreadable_places", "How many ranges the disk cannot read at the moment", ofDevice)
+	badPlaces     = gauge("urbd_device_bad_places", "How many ranges the disk has failed to read within a day, repaired or not", ofDevice)
 
 	hasSums      = gauge("urbd_device_checksums", "Whether the disk keeps checksums", ofDevice)
 	sumsKnown    = gauge("urbd_device_checksums_known_bytes", "The blocks with data that have a checksum", ofDevice)
 	sumsUnlearnt = gauge("urbd_device_checksums_unlearnt_bytes", "How much was written and has no checksum yet; an upper limit after a crash", ofDevice)
-	sumsShare    = gauge("urbd_device_checksums_ratio", "The known bytes out of the known and the unlearnt ones; 1 for an empty volume", ofDevice)
+	sumsShare    = gauge("urbd_device_checksums_ratio", "The known bytes out of all that were written; 1 for an empty volume", ofDevice)
 	mismatches   = counter("urbd_device_checksum_mismatches_total", "How often a read has met a block that fails its checksum", ofDevice)
-	mendedRot    = counter("urbd_device_checksum_mended_blocks_total", "Such blocks of this disk that were written again from another copy", ofDevice)
+	mendedRot    = counter("urbd_device_checksum_mended_blocks_total", "Corrupt blocks of this disk that were written again from another copy", ofDevice)
 	damagedSums  = counter("urbd_device_checksums_damaged_total", "Blocks of the checksums themselves that were found damaged on this disk", ofDevice)
 
-	backupNewest  = gauge("urbd_backup_newest_timestamp_seconds", "Of which instant the newest state of the repeated backup is, as far as this node knows", ofResource)
-	backupOverdue = gauge("urbd_backup_overdue", "Whether that state is much older than the period of the backup", ofResource)
-	backupFails   = gauge("urbd_backup_failing", "Whether this node's last backup or look at the folder has failed, or its unit does not run", ofResource)
+	backupNewest  = gauge("urbd_backup_newest_timestamp_seconds", "The instant of the newest scheduled backup, as far as this node knows", ofResource)
+	backupOverdue = gauge("urbd_backup_overdue", "Whether that backup is much older than the period of the schedule", ofResource)
+	backupFails   = gauge("urbd_backup_failing", "Whether this node's last backup or check of the destination has failed, or its unit does not run", ofResource)
 
 	refusedWrites  = counter("urbd_device_refused_writes_total", "Writes that a Secondary refused; if they came through the page cache their data are lost", ofDevice)
 	certificateEnd = gauge("urbd_tls_certificate_expiry_timestamp_seconds", "When the first certificate ends that the next TLS handshake needs: ours, the peer's or an authority's", ofConnection)

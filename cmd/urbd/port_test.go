@@ -18,7 +18,7 @@ import (
 	"github.com/urbd/urbd/control/netlink"
 )
 
-// patience is for what a slow and busy machine has to do.
+// timeout is for what a slow and busy machine has to do.
 const patience = time.Minute
 
 // inNetwork runs the test in a network namespace of its own, which has a port of its own.
@@ -159,7 +159,7 @@ func TestPortStays(t *testing.T) {
 	if !inNetwork(t) {
 		return
 	}
-	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil { // heirs are to be waited for
+	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil { // successors are to be waited for
 		t.Fatal(err)
 	}
 	dir := t.TempDir()

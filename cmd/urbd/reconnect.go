@@ -16,7 +16,7 @@ func wouldLose(why error) error {
 		return nil
 	}
 	return fmt.Errorf("connections that are up now could not be made again:\n  %s\n"+
-		"Mend that and try again. To upgrade all the same, for example because a peer has renewed its certificate since: urbd upgrade --force",
+		"Fix that and try again. To upgrade all the same, for example because a peer has renewed its certificate since: urbd upgrade --force",
 		listed(why))
 }
 

@@ -23,7 +23,7 @@ import (
 //	old                       new
 //	  --starts-->             prepares all that it can while the old one serves
 //	  <--hello--              it could take over now
-//	  (with many resources, some of them go ahead in turns: see turns.go)
+//	  (with many resources, some of them go ahead in batches: see batches.go)
 //	quiesces I/O, closes everything
 //	  --go, admin socket-->   rebuilds the resources, takes the block devices over
 //	  <--done--               it serves
@@ -43,35 +43,35 @@ const (
 
 // hello is what a successor says when it is ready. It learns the level of its predecessor from that daemon's facts.
 type hello struct {
-	Version string
-	Level   release.Level
-	Err     string `json:",omitempty"`
+	Version string        `json:"Version"`
+	Level   release.Level `json:"Level"`
+	Err     string        `json:"Err,omitempty"`
 }
 
 func ownHello() hello {
 	return hello{Version: version, Level: release.Current}
 }
 
-// goAhead tells the successor what it may take over: the resources of one turn, or all the rest if Turn is empty.
+// goAhead tells the successor what it may take over: the resources of one batch, or all the rest if Turn is empty.
 type word struct {
-	Turn []string `json:",omitempty"`
+	Turn []string `json:"Turn,omitempty"`
 }
 
 type done struct {
-	Waits string `json:",omitempty"` // The devices that are not back yet, and why.
-	Err   string `json:",omitempty"`
+	Waits string `json:"Waits,omitempty"` // The devices that are not back yet, and why.
+	Err   string `json:"Err,omitempty"`
 }
 
 // successor is a process that is about to take over from us.
 type successor struct {
 	d       *daemon
-	line    *line
+	peer    *handoverConn
 	cmd     *exec.Cmd
 	hello   hello
 	began   time.Time       // When the present pause of I/O began. It is zero if no I/O waits.
-	longest time.Duration   // The longest pause of the turns that are over.
-	lags    bool            // I/O of an earlier turn may still wait.
-	failed  error           // Why a turn has failed, or after takeOver why the successor was killed.
+	longest time.Duration   // The longest pause of the batches that are over.
+	lags    bool            // I/O of an earlier batch may still wait.
+	failed  error           // Why a batch has failed, or after takeOver why the successor was killed.
 	verdict chan<- answer   // It gets the outcome, for the client that has asked for the upgrade.
 	told    <-chan struct{} // It is closed when that client has been answered.
 }
@@ -83,14 +83,14 @@ func startSuccessor(d *daemon, program string) (*successor, error) {
 		return nil, fmt.Errorf("socketpair: %w", err)
 	}
 	ours, theirs := os.NewFile(uintptr(fds[0]), "successor"), os.NewFile(uintptr(fds[1]), "daemon")
-	s := &successor{d: d, line: newLine(ours), cmd: exec.Command(program, append([]string{takeOver}, d.o.args()...)...)}
+	s := &successor{d: d, peer: newLine(ours), cmd: exec.Command(program, append([]string{takeOver}, d.o.args()...)...)}
 	s.cmd.Stdout, s.cmd.Stderr, s.cmd.ExtraFiles = os.Stdout, os.Stderr, []*os.File{theirs}
 	err = s.cmd.Start()
 	_ = theirs.Close() // The child has its own descriptor.
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("it does not start: %w", err), ours.Close())
 	}
-	if err := s.line.hear(&s.hello, readyPatience); err != nil {
+	if err := s.peer.hear(&s.hello, readyPatience); err != nil {
 		return nil, s.notReady(err)
 	}
 	if err := s.fits(); err != nil {
@@ -123,7 +123,7 @@ func (s *successor) fits() error {
 
 // end kills the process, if it has not ended, and waits until it is gone.
 func (s *successor) end() error {
-	_ = s.line.conn.Close() // Closing a socket loses nothing.
+	_ = s.peer.conn.Close() // Closing a socket loses nothing.
 	_ = s.cmd.Process.Kill()
 	return s.cmd.Wait()
 }
@@ -166,7 +166,7 @@ func (s *successor) reportFailure() { s.verdict <- answer{Err: s.failed.Error()}
 
 // awaitDone waits until the successor serves what it was given.
 func (s *successor) hearDone(is *done) error {
-	if err := s.line.hear(is, servePatience); err != nil || is.Err == "" {
+	if err := s.peer.hear(is, servePatience); err != nil || is.Err == "" {
 		return err
 	}
 	return errors.New(is.Err)
@@ -175,9 +175,9 @@ func (s *successor) hearDone(is *done) error {
 // letGo tells the successor to take over all the rest, and passes the admin port to it.
 func (s *successor) letGo() error {
 	if s.d.port != nil {
-		return s.line.give(word{}, s.d.port)
+		return s.peer.give(word{}, s.d.port)
 	}
-	return s.line.say(word{})
+	return s.peer.say(word{})
 }
 
 // handedOver tells the log, systemd and the client which process is the daemon now.
@@ -205,7 +205,7 @@ func (s *successor) handedOver(is *done, err error) {
 }
 
 // predecessor is the daemon that started us.
-type predecessor struct{ *line }
+type predecessor struct{ *handoverConn }
 
 // runSuccessor runs a daemon that another daemon has started.
 func runSuccessor(o options) error {
@@ -226,7 +226,7 @@ func runSuccessor(o options) error {
 	return err
 }
 
-// await sends the hello, and takes over the resources of each turn until the predecessor has closed everything. It
+// await sends the hello, and takes over the resources of each batch until the predecessor has closed everything. It
 // returns the admin socket, if the predecessor has it.
 func (p *predecessor) await(ctx context.Context, n heirOfTurns, log zerolog.Logger) (port *os.File, err error) {
 	if err := p.say(ownHello()); err != nil {

@@ -45,15 +45,17 @@ Options:
 
 // upgradeRequest is what "urbd upgrade" sends to the daemon.
 type order struct {
-	Program  string
-	Dev, Ino uint64 // They identify the program's file, because the daemon may see other mounts.
-	Force    bool   `json:",omitempty"` // It overrides the refusals for connections, votes, hung disks and slow writes.
+	Program string `json:"Program"`
+	// They identify the program's file, because the daemon may see other mounts.
+	Dev   uint64 `json:"Dev"`
+	Ino   uint64 `json:"Ino"`
+	Force bool   `json:"Force,omitempty"` // It overrides the refusals for connections, votes, hung disks and slow writes.
 }
 
 type answer struct {
-	Text  string `json:",omitempty"`
-	Waits string `json:",omitempty"`
-	Err   string `json:",omitempty"`
+	Text  string `json:"Text,omitempty"`
+	Waits string `json:"Waits,omitempty"`
+	Err   string `json:"Err,omitempty"`
 }
 
 // upgrade is the command "urbd upgrade".
@@ -249,10 +251,10 @@ func (x *door) keepsServing(o *order) error {
 	case why == nil:
 		return nil
 	case o.Force:
-		x.d.log.Warn().Err(why).Msg("upgrade --force: I/O may wait until this is mended")
+		x.d.log.Warn().Err(why).Msg("upgrade --force: I/O may wait until this is fixed")
 		return nil
 	}
-	return fmt.Errorf("%w. I/O would wait after the upgrade. Mend that, and repeat the command. 'urbd upgrade --force' goes on all the same", why)
+	return fmt.Errorf("%w. I/O would wait after the upgrade. Fix that, and repeat the command. 'urbd upgrade --force' goes on all the same", why)
 }
 
 func (x *door) bequeath(s *successor) bool {

@@ -158,7 +158,7 @@ func TestDoor(t *testing.T) {
 		t.Errorf("%v, %v", st, err)
 	}
 	if x.close() != nil {
-		t.Error("an heir from nowhere")
+		t.Error("a successor from nowhere")
 	}
 	if _, err := ask(d.o.runDir, os.Args[0], false); err == nil || !strings.Contains(err.Error(), "systemctl") {
 		t.Errorf("nobody is there: %v", err)

@@ -24,8 +24,10 @@ import (
 
 // resourceRecord is what this tool reads of a record in the run directory (control/node/internal/journal).
 type resourceRecord struct {
-	BootID  string
-	Volumes []struct{ Minor uint32 }
+	BootID  string `json:"BootID"`
+	Volumes []struct {
+		Minor uint32 `json:"Minor"`
+	} `json:"Volumes"`
 }
 
 // checkNotRecorded returns an error if the next daemon would bring back the object of a call, or if
@@ -54,7 +56,9 @@ func checkNotRecorded(c *call) error {
 		if boot != "" && r.BootID != boot {
 			continue
 		}
-		if !byMinor || slices.Contains(r.Volumes, struct{ Minor uint32 }{c.minor}) {
+		if !byMinor || slices.Contains(r.Volumes, struct {
+			Minor uint32 `json:"Minor"`
+		}{c.minor}) {
 			return fmt.Errorf("%s is still up, and the next daemon will bring it back as it was", name)
 		}
 	}

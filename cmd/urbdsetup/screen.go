@@ -45,7 +45,7 @@ func (s *screen) lines(title string, all []control.Resource) []string {
 		title += ", " + s.paint.colour(red, fmt.Sprintf("to look at: %d", n))
 	}
 	if mending > 0 {
-		title += fmt.Sprintf(", being mended: %d", mending)
+		title += fmt.Sprintf(", being repaired: %d", mending)
 	}
 	if len(troubled)+mending == 0 {
 		title += ", nothing to do"

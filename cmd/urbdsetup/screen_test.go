@@ -33,7 +33,7 @@ func TestScreen(t *testing.T) {
 	lost.Connections[0].Facts = genl.ConnectionFacts{Cause: state.CauseNobodyListens, Reason: "connection refused"}
 	all := []control.Resource{inSyncAll("fine"), syncing("half"), lost}
 	s := &screen{width: 100, height: 20}
-	want := `now   resources: 3, to look at: 1, being mended: 1
+	want := `now   resources: 3, to look at: 1, being repaired: 1
 
 lost  Secondary   0:UpToDate
   some-peer  Connecting

@@ -24,9 +24,9 @@ const (
 
 // head is what the messages of all features have.
 type head struct {
-	Level   release.Level
-	Feature Feature `json:",omitempty"` // Only a request has it.
-	Error   string  `json:",omitempty"` // Only a reply has it.
+	Level   release.Level `json:"Level"`
+	Feature Feature       `json:"Feature,omitempty"` // Only a request has it.
+	Error   string        `json:"Error,omitempty"`   // Only a reply has it.
 }
 
 // A message is a request or a reply, by its keys.

@@ -131,10 +131,10 @@ var layouts = [...]struct {
 	layoutFlush:       {"p_flush_requests", 8},
 	layoutFlushNode:   {"p_flush_requests_ack", 12},
 	layoutEnable:      {"p_enable_replication", 4},
-	layoutStanding:    {"standing", 96},
+	layoutStanding:    {"peer_report", 96},
 	layoutVote:        {"vote", 312},
-	layoutTally:       {"tally", 52},
-	layoutLook:        {"look", 24},
+	layoutTally:       {"al_seq", 52},
+	layoutLook:        {"compare", 24},
 	layoutNote:        {"note", 0},
 	layoutHello:       {"hello", helloLen},
 }

@@ -12,7 +12,8 @@ import (
 )
 
 // HandoverState is what another process needs to go on with a server. It is passed together with descriptors: the
-// listening socket, and one for each client.
+// listening socket, and one for each client. It travels as gob, also between releases, so the names of its fields, and
+// of the fields of the types within it, must not change.
 type Legacy struct {
 	Config  Config
 	Export  Export

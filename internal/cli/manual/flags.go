@@ -5,7 +5,7 @@ import "cmp"
 // flagSentences explains the flags of urbdadm and urbdsetup. A key with the name of a command goes
 // before the flag alone. The table of options explains those that a configuration file may hold too.
 var flagSentences = map[string]string{
-	"--yes":   "Do not ask before a step that stops I/O, or that gives up data or the promise.",
+	"--yes":   "Do not ask before a step that stops I/O, or that gives up data or the guarantee against lost writes.",
 	"--force": "Do not ask before the meta data are changed.",
 	"--quiet": "Has no effect. It is accepted because scripts for DRBD give it.",
 

@@ -31,23 +31,23 @@ type note struct {
 	volume Volume        // It is stored as the name of the file.
 	damage *stored.Error // Why the file cannot be used. All other fields are zero then, and the file is never rewritten from them.
 
-	Minor    uint32
-	Stamp    uint64
-	Path     string   // Under this name the data disk was attached.
-	Data     Identity `json:",omitempty"`
-	Meta     Identity `json:",omitempty"` // With internal meta data it equals Data.
-	External bool     `json:",omitempty"`
-	Sectors  uint64   `json:",omitempty"` // The size of the volume at the last attach or detach.
-	Slots    uint32   `json:",omitempty"` // The bitmap slots of the meta data at the last attach.
+	Minor    uint32   `json:"Minor"`
+	Stamp    uint64   `json:"Stamp"`
+	Path     string   `json:"Path"` // Under this name the data disk was attached.
+	Data     Identity `json:"Data,omitempty"`
+	Meta     Identity `json:"Meta,omitempty"` // With internal meta data it equals Data.
+	External bool     `json:"External,omitempty"`
+	Sectors  uint64   `json:"Sectors,omitempty"` // The size of the volume at the last attach or detach.
+	Slots    uint32   `json:"Slots,omitempty"`   // The bitmap slots of the meta data at the last attach.
 
 	// TakenBy names the volume that has attached the data disk since, and may have overwritten it.
-	TakenBy string `json:",omitempty"`
+	TakenBy string `json:"TakenBy,omitempty"`
 
 	// WasMounted says that the data disk has been seen mounted since its last attach.
-	WasMounted bool `json:",omitempty"`
+	WasMounted bool `json:"WasMounted,omitempty"`
 
-	Written  []uint64  `json:",omitempty"` // The bytes at which the latest writes began, the newest first.
-	Contents *contents `json:",omitempty"` // It is nil while the disk is attached, and so after a crash.
+	Written  []uint64  `json:"Written,omitempty"`  // The bytes at which the latest writes began, the newest first.
+	Contents *contents `json:"Contents,omitempty"` // It is nil while the disk is attached, and so after a crash.
 }
 
 // A Book is the notes of a node. Calls for different volumes may run at the same time.

@@ -25,19 +25,19 @@ var heads = []uint64{0, 1 << 20, 2 << 20, 16 << 20}
 
 // contents describes a data disk at the moment when it was let go.
 type contents struct {
-	Meta    metaState
-	Samples []sample // Each has sampleBytes.
+	Meta    metaState `json:"Meta"`
+	Samples []sample  `json:"Samples"` // Each has sampleBytes.
 
 	// urbd 0.4 has not noted these.
-	Heads []sample // Each has headBytes.
-	Use   use
+	Heads []sample `json:"Heads"` // Each has headBytes.
+	Use   use      `json:"Use"`
 }
 
 // use completes metaState.
 type use struct {
-	Sectors uint64
+	Sectors uint64 `json:"Sectors"`
 	// IsOfPrimary tells a snapshot of a Primary without peers from the meta data that 'down' has left.
-	IsOfPrimary bool
+	IsOfPrimary bool `json:"IsOfPrimary"`
 }
 
 func useOf(f *mdfile.File) use {
@@ -46,11 +46,11 @@ func useOf(f *mdfile.File) use {
 
 // metaState tells whether meta data have been used or set back since a moment. apply-al does not change it.
 type metaState struct {
-	Generation uint64
-	Tally      actlog.Tally
+	Generation uint64       `json:"Generation"`
+	Tally      actlog.Tally `json:"Tally"`
 	// Connected has a bit for each peer. Writes to hot extents do not raise the activity log's sequence number, so this
 	// field tells a snapshot of a running volume from the meta data that 'down' has left.
-	Connected uint32
+	Connected uint32 `json:"Connected"`
 }
 
 func metaStateOf(f *mdfile.File) metaState {
@@ -64,8 +64,8 @@ func metaStateOf(f *mdfile.File) metaState {
 }
 
 type sample struct {
-	At  uint64 // The byte at which the block begins.
-	Sum string `json:",omitempty"` // It is empty if the block is all zeroes.
+	At  uint64 `json:"At"`            // The byte at which the block begins.
+	Sum string `json:"Sum,omitempty"` // It is empty if the block is all zeroes.
 }
 
 func takeSample(disk io.ReaderAt, at uint64, size int) (sample, error) {

@@ -40,7 +40,7 @@ func (j *judge) checkSamples(n *note, isAccepted bool) error {
 	refusal := &Refusal{Volume: j.Volume, Kind: Written,
 		Why: fmt.Sprintf("%s has been written to since %v let it go, as by a direct mount, so it differs from the other disks", j.Path, j.Volume)}
 	if hasSums {
-		refusal.Kind, refusal.Why = MaybeWritten, refusal.Why+". Blocks that have rotted look the same, and a scrub mends those once the disk is accepted"
+		refusal.Kind, refusal.Why = MaybeWritten, refusal.Why+". Corrupt blocks look the same, and a scrub repairs those once the disk is accepted"
 	}
 	return refusal
 }

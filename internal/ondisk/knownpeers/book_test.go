@@ -20,7 +20,7 @@ func TestMissingFileExcusesNoSecret(t *testing.T) {
 	text, err := os.ReadFile(home.Path(kept.Peers))
 	must(t, err)
 	if b.ExcusesSecret() || strings.Contains(string(text), "excuses_secret") {
-		t.Errorf("the secret is excused: %s", text)
+		t.Errorf("the secret is waived: %s", text)
 	}
 }
 

@@ -22,13 +22,13 @@ const NotRun = "The handler was not run."
 
 // Note is what is remembered of one resource.
 type Note struct {
-	Programs map[string]string // The command line of each configured handler, by its name.
-	Env      []string          // What the configuration adds to the environment of a handler.
-	Stacked  bool              // The resource is stacked on another one.
+	Programs map[string]string `json:"Programs"` // The command line of each configured handler, by its name.
+	Env      []string          `json:"Env"`      // What the configuration adds to the environment of a handler.
+	Stacked  bool              `json:"Stacked"`  // The resource is stacked on another one.
 
 	// Mentions has the files that could give the resource a handler, and says how often each of them named
 	// each handler.
-	Mentions map[string]map[string]int
+	Mentions map[string]map[string]int `json:"Mentions"`
 }
 
 func fileOf(runDir, resource string) string {

@@ -28,16 +28,17 @@ const beforeResyncTarget = "before-resync-target"
 
 // Note says which handlers a configuration does not have.
 type Note struct {
-	Absent  []string
-	Config  string           // The main file.
-	Sources map[string]stamp // By path.
+	Absent  []string         `json:"Absent"`
+	Config  string           `json:"Config"`  // The main file.
+	Sources map[string]stamp `json:"Sources"` // By path.
 	unsure  bool
 }
 
 // stamp changes with each change of a file, or of the entries of a folder.
 type stamp struct {
-	Device, Inode uint64
-	Changed       int64 // ctime, in nanoseconds.
+	Device  uint64 `json:"Device"`
+	Inode   uint64 `json:"Inode"`
+	Changed int64  `json:"Changed"` // ctime, in nanoseconds.
 }
 
 func stampOf(path string) (stamp, error) {

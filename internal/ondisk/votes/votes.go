@@ -63,7 +63,7 @@ func File(varLib, resource string, nodeID, volume uint32) string {
 // also in another process, because that store would otherwise overwrite a later vote.
 func Load(file string) ([]byte, error) { return load(file, decodeVote) }
 
-var voteFile = stored.Kind{Limit: spareSize, Next: "It counts as lost when the resource comes up, and is learnt again from the peers. So keep them up when you next restart this node"}
+var voteFile = stored.Kind{Limit: spareSize, Next: "It counts as lost when the resource comes up, and is recovered from the peers. So keep them up when you next restart this node"}
 
 // Check returns the errors of a vote's file and of its high-water marks. Unlike Load it changes nothing, and waits for
 // no store. So it reads a file a second time before it reports damage.

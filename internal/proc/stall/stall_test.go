@@ -34,7 +34,7 @@ func TestTheRuntimeStillHasTheRace(t *testing.T) {
 		_, body, _ := strings.Cut(string(source), "\nfunc "+side.function+"(")
 		body, _, _ = strings.Cut(body, "\n}\n")
 		if _, rest, isFound := strings.Cut(body, side.after); !isFound || strings.Contains(rest, side.lacks) {
-			t.Errorf("%s has changed in %s, so the race may be mended. Read it, and run this package's tests with -stall.unlimited -stall.time=5m. "+
+			t.Errorf("%s has changed in %s, so the race may be fixed. Read it, and run this package's tests with -stall.unlimited -stall.time=5m. "+
 				"If they meet no stall, require this Go in go.mod and delete the package. Otherwise fit this test to the new source",
 				side.function, runtime.Version())
 		}

@@ -25,8 +25,8 @@ import (
 
 // Call is a program and its environment.
 type Call struct {
-	Args []string // the path of the program first
-	Env  []string
+	Args []string `json:"Args"` // the path of the program first
+	Env  []string `json:"Env"`
 }
 
 // NotRun is the exit status of a program that was not run, as a shell has it, and of one
@@ -35,9 +35,9 @@ const NotRun = 127
 
 // End is how a program ended. Exit is 0 only if the program ran and exited with 0.
 type End struct {
-	Exit   int    // 128 and the signal's number if a signal ended the program
-	Output string // standard output and error
-	Err    string `json:",omitempty"` // why it could not be run
+	Exit   int    `json:"Exit"`          // 128 and the signal's number if a signal ended the program
+	Output string `json:"Output"`        // standard output and error
+	Err    string `json:"Err,omitempty"` // why it could not be run
 }
 
 // Serve is the main function of the helper process. It reads one call from the socket in, runs it, and writes how it

@@ -16,7 +16,7 @@ var (
 	healthMetric = prometheus.NewDesc("urbd_csi_volume_health", "0 is OK, 1 a warning and 2 critical, as 'urbd-csi health' says.", ofVolume, nil)
 	sizeMetric   = prometheus.NewDesc("urbd_csi_volume_size_bytes", "The size of the volume.", ofVolume, nil)
 	copiesMetric = prometheus.NewDesc("urbd_csi_volume_good_copies", "How many nodes that answer have a current disk.", ofVolume, nil)
-	backupMetric = prometheus.NewDesc("urbd_csi_volume_backup_age_seconds", "The age of the newest repeated backup of a volume, or else that of the volume.", ofVolume, nil)
+	backupMetric = prometheus.NewDesc("urbd_csi_volume_backup_age_seconds", "The age of the newest scheduled backup of a volume, or else that of the volume.", ofVolume, nil)
 	fitMetric    = prometheus.NewDesc("urbd_csi_node_fit", "1 if the node can take a volume.", []string{"node"}, nil)
 	freeMetric   = prometheus.NewDesc("urbd_csi_pool_free_bytes", "How much further disks may take. It is negative if the reserve is in use.", []string{"node", "pool"}, nil)
 )

@@ -44,7 +44,7 @@ func (c *Controller) newestStates(ctx context.Context) (_ []finding, unopened []
 	for i, id := range o.Volumes {
 		looks.Go(func() {
 			if s, err := c.look(ctx, volume.Handle{Volume: id}); err != nil {
-				errs[i] = fmt.Errorf("the newest state of %s cannot be opened: %w", id, err)
+				errs[i] = fmt.Errorf("the newest backup of %s cannot be opened: %w", id, err)
 			} else if s != nil {
 				all[i] = finding{volume.Handle{Volume: id, Name: s.Name}, s}
 			}
@@ -124,7 +124,7 @@ func (c *Controller) Recover(ctx context.Context, what string, out, notes io.Wri
 			namespace = d.Namespace
 			err = errors.Join(err, c.printNamespace(ctx, out, namespace))
 		}
-		fmt.Fprintf(notes, "%s gets its state of %s.\n", program.OneLine(f.claim()), prose.DateWithZone(f.state.Time.Unix()))
+		fmt.Fprintf(notes, "%s gets its backup of %s.\n", program.OneLine(f.claim()), prose.DateWithZone(f.state.Time.Unix()))
 		err = errors.Join(err, printObjects(out, objectsOf(f)...))
 	}
 	return err
@@ -139,7 +139,7 @@ func (c *Controller) checkLasts(ctx context.Context, f finding) error {
 	}
 	isWanted := func(name string) bool { s := a.Snapshot(name); return s == nil || !s.IsDeleted }
 	if a.IsDisposable && !slices.ContainsFunc(f.state.Snapshots, isWanted) {
-		return fmt.Errorf("the snapshot of %s has been deleted, so that state goes with its claim. Take a snapshot that still exists", f.Handle)
+		return fmt.Errorf("the snapshot of %s has been deleted, so that backup goes with its claim. Take a snapshot that still exists", f.Handle)
 	}
 	return nil
 }
@@ -152,7 +152,7 @@ func checkChoice(f finding, older []finding) error {
 	case len(older) > 0 && older[0].claim() == f.claim() && !slices.ContainsFunc(older, isOrigin):
 		return fmt.Errorf("it has %s, and the later %s, which has not begun with those data. Run 'urbd-csi recover' with one of these", older[0].Handle, f.Handle)
 	case f.state.IsDamaged:
-		return fmt.Errorf("its newest state %s is damaged. Run 'urbd-csi recover' with an earlier one, which 'urbd-csi backups' lists", f.Handle)
+		return fmt.Errorf("its newest backup %s is damaged. Run 'urbd-csi recover' with an earlier one, which 'urbd-csi backups' lists", f.Handle)
 	}
 	return nil
 }
@@ -251,7 +251,7 @@ func (c *Controller) Forget(ctx context.Context, id string, isConfirmed bool, ou
 	case v != nil || len(c.survey(id).Holders(id)) > 0:
 		return fmt.Errorf("%s still exists, and its backups stay. Delete its claim first", id)
 	case slices.ContainsFunc(c.cluster.Volumes(), func(v *volume.Volume) bool { return v.Phase == volume.Creating && strings.HasPrefix(v.Source, id+"@") }):
-		return fmt.Errorf("a claim is being filled from a state of %s. Wait for that", id)
+		return fmt.Errorf("a claim is being filled from a backup of %s. Wait for that", id)
 	}
 	o, err := c.consult(ctx, task.Task{Kind: task.List, Volume: id})
 	if err != nil {
@@ -262,9 +262,9 @@ func (c *Controller) Forget(ctx context.Context, id string, isConfirmed bool, ou
 		names = append(names, s.Snapshots...)
 	}
 	if len(o.States) == 0 {
-		fmt.Fprintf(out, "%s has no states.\n", id)
+		fmt.Fprintf(out, "%s has no backups.\n", id)
 	} else {
-		fmt.Fprintf(out, "All states of %s are deleted for good, also for other clusters and for VolumeSnapshots that name them. It has %d, and the newest is of %s.\n",
+		fmt.Fprintf(out, "All backups and snapshots of %s are deleted for good, also for other clusters and for VolumeSnapshots that name them. It has %d, and the newest is of %s.\n",
 			id, len(o.States), prose.DateWithZone(o.States[len(o.States)-1].Time.Unix()))
 	}
 	if !isConfirmed {

@@ -146,7 +146,7 @@ func (c *Controller) judge(ctx context.Context, n *decide.Node) {
 	defer cancel()
 	f, err := c.agents.Findings(ctx, c.target(n))
 	if err != nil {
-		f = &volume.Findings{Unknown: "urbd has not judged it: " + err.Error() + "."}
+		f = &volume.Findings{Unknown: "urbd has not checked it: " + err.Error() + "."}
 	}
 	for id, found := range f.Volumes {
 		f.Volumes[id] = slices.DeleteFunc(found, func(one volume.Finding) bool { return one.Lately && c.SkipsLately })

@@ -28,7 +28,7 @@ var (
 	isVariable    = pattern.Lazy(`^[A-Za-z_][A-Za-z0-9_]*$`)
 	isOwnVariable = pattern.Lazy(`^RESTIC_(REPOSITORY|PASSWORD)`)
 
-	errNoLocation = status.Error(codes.FailedPrecondition, "snapshots and backups need a place off the cluster. Name one in the chart's csi.backup.location")
+	errNoLocation = status.Error(codes.FailedPrecondition, "snapshots and backups need a backup location outside the cluster. Name one in the chart's csi.backup.location")
 )
 
 // location reads the Secret anew each time, so that new credentials need no restart.

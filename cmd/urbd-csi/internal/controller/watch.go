@@ -98,7 +98,7 @@ func (r *watch) askAll(ctx context.Context, w decide.World) {
 			every(askPeriod, "ask "+n.Name, func() { r.ask(n, "") })
 		}
 		if n.Report != nil {
-			every(judgePeriod, "judge "+n.Name, func() { r.judge(ctx, n) })
+			every(judgePeriod, "findings of "+n.Name, func() { r.judge(ctx, n) })
 		}
 	}
 }

@@ -98,6 +98,6 @@ func LostSnapshots(a *volume.Archive) string {
 	if len(lost) == 0 {
 		return ""
 	}
-	return "Its repository has been made anew, so its earlier states are not in the location. These snapshots are among them: " +
+	return "Its repository has been made anew, so its earlier backups are not in the backup location. These snapshots are among them: " +
 		prose.List(lost, "and") + ". Delete their VolumeSnapshots, which have those UIDs, unless you can bring the old repository back."
 }

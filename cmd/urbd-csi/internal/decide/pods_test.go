@@ -105,7 +105,7 @@ func TestLabelsAndCondition(t *testing.T) {
 			s.finds("b", volume.NotMounted, critical)
 		}, "b", critical, "not-mounted"},
 		"for a pod that has left":     {func(s *scene) { s.finds("b", volume.NotMounted, critical) }, "a", ok, ""},
-		"urbd has not judged":         {func(s *scene) { s.w["c"].Findings = &volume.Findings{Unknown: "Not judged."} }, "a", warning, "Not judged"},
+		"urbd has not checked":        {func(s *scene) { s.w["c"].Findings = &volume.Findings{Unknown: "Not checked."} }, "a", warning, "Not checked"},
 		"both disks have failed":      {func(s *scene) { s.failDisk("a"); s.failDisk("b") }, "a", critical, "attached again"},
 		"both disks are gone":         {func(s *scene) { s.wipe("a", "b") }, "ab", critical, "restore a backup"},
 		"which has been rescued":      {func(s *scene) { s.kill("b"); s.kill("c"); delete(s.w, "b"); delete(s.w, "c") }, "a", warning, "The Node b is deleted"},

@@ -22,8 +22,8 @@ import (
 
 // A Target is the agent of a node.
 type Target struct {
-	Node    string
-	Address netip.AddrPort
+	Node    string         `json:"Node"`
+	Address netip.AddrPort `json:"Address"`
 }
 
 // A Refusal is an error in the agent's own words.
@@ -153,9 +153,9 @@ const RoutesEnv = "URBD_CSI_ROUTES"
 
 // Routes lead one run of urbdadm to the agents.
 type Routes struct {
-	TLSDir string
-	ID     string
-	Hosts  map[string]Target
+	TLSDir string            `json:"TLSDir"`
+	ID     string            `json:"ID"`
+	Hosts  map[string]Target `json:"Hosts"`
 }
 
 // Relay joins in and out to "urbdadm init-node" on a host. It fails unless in is the first to end.

@@ -46,7 +46,7 @@ func (r *run) restore(ctx context.Context, h volume.Handle) error {
 	if from.State().Damage == "" {
 		_ = place.Suspect(ctx, h.Name, io.Discard) // The credentials may be read-only, and the user hears of the damage in any case.
 	}
-	return fmt.Errorf("%w. Take another state, or mend the repository and run '%s'", err, RepairCommand(h.Volume))
+	return fmt.Errorf("%w. Take another backup, or repair the repository and run '%s'", err, RepairCommand(h.Volume))
 }
 
 // openTimeout is for udev, which has a device open for a moment after its promotion.

@@ -17,29 +17,32 @@ import (
 
 // snapshot is what "status --json" says of a resource.
 type snapshot struct {
-	Role        string
-	Devices     []deviceSnapshot
-	Connections []peerSnapshot
+	Role        string           `json:"role"`
+	Devices     []deviceSnapshot `json:"devices"`
+	Connections []peerSnapshot   `json:"connections"`
 }
 
 type deviceSnapshot struct {
-	Volume, Minor        int
-	Size                 uint64 // KiB
-	Promise              string
-	Disk                 string `json:"disk-state"`
-	Client, Open, Quorum bool
+	Volume  int    `json:"volume"`
+	Minor   int    `json:"minor"`
+	Size    uint64 `json:"size"` // KiB
+	Promise string `json:"promise"`
+	Disk    string `json:"disk-state"`
+	Client  bool   `json:"client"`
+	Open    bool   `json:"open"`
+	Quorum  bool   `json:"quorum"`
 }
 
 type peerSnapshot struct {
-	ID      int `json:"peer-node-id"`
-	Name    string
+	ID      int                  `json:"peer-node-id"`
+	Name    string               `json:"name"`
 	State   string               `json:"connection-state"`
 	Role    string               `json:"peer-role"`
 	Volumes []peerVolumeSnapshot `json:"peer_devices"`
 }
 
 type peerVolumeSnapshot struct {
-	Volume int
+	Volume int    `json:"volume"`
 	Disk   string `json:"peer-disk-state"`
 	Paused string `json:"resync-suspended"`
 

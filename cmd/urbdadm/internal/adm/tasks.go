@@ -45,8 +45,8 @@ var tasks = []task{
 		{"wipe-md", "Erase the meta data of a disk that is no longer used."},
 	}},
 	{"Check and repair", []summary{
-		{"scrub", "Compare all copies, and mend them."},
-		{"checksums", "Show or add the checksums that find rotten blocks."},
+		{"scrub", "Compare all copies, and repair them."},
+		{"checksums", "Show or add the checksums that find corrupt blocks."},
 		{"verify", "Compare this node's disk with that of a peer."},
 		{"split-brain", "Show a split brain, or repair it."},
 		{"split-brain-image", "Build an image of the side that a repair has discarded."},

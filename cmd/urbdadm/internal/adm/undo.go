@@ -36,7 +36,7 @@ func (a *app) undo(name string, before *running) {
 		return
 	}
 	if err != nil || back.doAll(calls) != 0 {
-		fmt.Fprintf(a.stderr, "%s: the earlier steps could not be taken back. '%s adjust %[1]s' goes on when the cause is mended.\n", name, a.name)
+		fmt.Fprintf(a.stderr, "%s: the earlier steps could not be taken back. '%s adjust %[1]s' goes on when the cause is fixed.\n", name, a.name)
 		return
 	}
 	fmt.Fprintf(a.stderr, "%s: the earlier steps were taken back.\n", name)

@@ -14,7 +14,7 @@ func TestSightingsComeBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, err := LoadSightings(file); got != nil || err != nil {
-		t.Errorf("a node that has stored only a vote has the sightings %x: %v", got, err)
+		t.Errorf("a node that has stored only a vote has the high-water marks %x: %v", got, err)
 	}
 	for _, length := range []int{28, 496, 497, 1084, 61, 94} {
 		want := bytes.Repeat([]byte{byte(length)}, length)
@@ -32,7 +32,7 @@ func TestSightingsComeBack(t *testing.T) {
 
 func TestDamagedSightingsAreRefused(t *testing.T) {
 	file := SightingsFile(File(t.TempDir(), "r0", 1, 0))
-	if err := StoreSightings(t.Context(), file, []byte("sightings")); err != nil {
+	if err := StoreSightings(t.Context(), file, []byte("the marks")); err != nil {
 		t.Fatal(err)
 	}
 	whole, err := os.ReadFile(file)

@@ -10,25 +10,25 @@ import (
 	"github.com/urbd/urbd/control/node"
 )
 
-// This file hands many resources over to a successor in turns, so that the pause of each does not grow with their number.
+// This file hands many resources over to a successor in batches, so that the pause of each does not grow with their number.
 //
 //	old                         new
 //	stops a few resources
 //	  --their names-->          rebuilds them, takes their block devices over
 //	  <--done--                 it serves them
 //
-// The last resources go the way of successor.go, with the lock and the admin socket. So a successor that fails in a turn
+// The last resources go the way of successor.go, with the lock and the admin socket. So a successor that fails in a batch
 // is taken out like one that fails at the end, and the next term of the old daemon rebuilds all resources.
 
 const (
-	// turnPatience is how long the block devices of a turn may take to come back before the next turn begins.
+	// turnPatience is how long the block devices of a batch may take to come back before the next batch begins.
 	turnPatience = 3 * time.Second
 
-	// No command is answered during the turns. So after this time, all resources that are left go at once.
+	// No command is answered during the batches. So after this time, all resources that are left go at once.
 	turnsPatience = 30 * time.Second
 )
 
-// turnSender and turnReceiver are the parts of a node.Node that the old daemon and the new one need.
+// batchSender and batchReceiver are the parts of a node.Node that the old daemon and the new one need.
 type (
 	giverOfTurns interface {
 		PlanTurns() [][]string
@@ -45,7 +45,7 @@ func (s *successor) giveTurns(n giverOfTurns) {
 	end := time.Now().Add(turnsPatience)
 	for _, names := range n.PlanTurns() {
 		if time.Now().After(end) || !s.giveTurn(n, names) {
-			s.d.log.Warn().AnErr("failed", s.failed).Msg("the resources that are left do not go in turns, and pause together")
+			s.d.log.Warn().AnErr("failed", s.failed).Msg("the resources that are left do not go in batches, and pause together")
 			return
 		}
 	}
@@ -61,7 +61,7 @@ func (s *successor) giveTurn(n giverOfTurns, names []string) bool {
 		s.d.log.Error().Err(err).Msg("what is handed over was not closed in order")
 	}
 	var is done
-	if s.failed = s.line.say(word{Turn: names}); s.failed == nil {
+	if s.failed = s.peer.say(word{Turn: names}); s.failed == nil {
 		s.failed = s.hearDone(&is)
 	}
 	if s.lags = s.lags || s.failed != nil || is.Waits != ""; !s.lags {

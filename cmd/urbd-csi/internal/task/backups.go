@@ -27,7 +27,7 @@ const (
 	descriptionName = "claim.json" // An attachment of each backup.
 )
 
-var descriptions = stored.Kind{Next: "Choose another state"}
+var descriptions = stored.Kind{Next: "Choose another backup"}
 
 func (r *run) repository(name string) *restic.Repository {
 	l := r.Location
@@ -96,7 +96,7 @@ func (r *run) find(ctx context.Context, id, name string) (*State, error) {
 	s := stateOf(from.State())
 	files, err := from.Attachments()
 	if err == nil {
-		err = descriptions.Decode(descriptionName+" of the state "+s.Name, files[descriptionName], &s.Description)
+		err = descriptions.Decode(descriptionName+" of the backup "+s.Name, files[descriptionName], &s.Description)
 	}
 	return &s, err
 }
