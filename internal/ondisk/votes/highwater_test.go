@@ -39,7 +39,7 @@ func TestDamagedSightingsAreRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, b := range map[string][]byte{"empty": {}, "torn": whole[:100], "changed": bytes.Replace(whole, []byte("sigh"), []byte("high"), 1)} {
+	for name, b := range map[string][]byte{"empty": {}, "torn": whole[:100], "changed": bytes.Replace(whole, []byte("mark"), []byte("dark"), 1)} {
 		if err := os.WriteFile(file, b, 0o644); err != nil {
 			t.Fatal(err)
 		}
