@@ -157,7 +157,7 @@ func (v *fakeView) Gather(number int, p []byte, ranges []view.Range) error {
 	return nil
 }
 
-// A fakeVolume holds its reader to the promise of view.Options.Once.
+// A fakeVolume checks that its reader obeys view.Options.Once.
 type fakeVolume struct {
 	content
 	n        *node

@@ -51,7 +51,7 @@ type learning struct {
 	turn     Turn
 	pacer    *pacer
 	tasks    sync.WaitGroup
-	learners map[uint32]*learner // By volume. Keeper.mu guards it.
+	learners map[uint32]*learner // By volume. Manager.mu guards it.
 }
 
 // conditions has all that decides whether a page can be backfilled or repaired.
@@ -83,7 +83,7 @@ type learner struct {
 	sums   Sums
 	cancel context.CancelFunc
 	due    chan struct{} // The disk lacks something new, or the chance has changed.
-	latest chance        // Keeper.mu guards it.
+	latest chance        // Manager.mu guards it.
 
 	// These belong to the backfiller's goroutine.
 	chance   chance          // That of the last round.

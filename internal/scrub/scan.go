@@ -84,7 +84,7 @@ func ofAllDisks(copies mend.Volume) mend.Volume {
 	}
 }
 
-// nextSuspect returns the first offset at or behind a place that the second pass has to read, which may be past the end.
+// nextSuspect returns the first offset at or after a position that the second pass has to read, which may be past the end.
 func (j *job) nextSuspect(p control.ScrubPlace, end uint64) uint64 {
 	if comparePlaces(p, j.suspectsFrom) < 0 {
 		return p.Offset

@@ -16,7 +16,7 @@ import (
 
 // This file has what a manager sees of its resource.
 
-// Resource is what a Keeper needs from the daemon.
+// Resource is what a Manager needs from the daemon.
 type Resource interface {
 	View() View
 	Copies(volume uint32) mend.Volume

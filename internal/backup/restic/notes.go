@@ -29,7 +29,7 @@ const (
 	stateTag = "urbd-state=" // It tells a person the name and the key of a backup. No program reads it.
 
 	// A note may have these beside its noteTag. They are no keys of the note, because 0.6 would refuse those.
-	settingsTag = "urbd-settings=" // With State. The value is a copy of the note of the settings, in base64.
+	settingsTag = "urbd-settings=" // With Backup. The value is a copy of the note of the settings, in base64.
 	lostTag     = "urbd-lost="     // With Damage. All backups were read, and only those with these keys have failed. Dots end the keys.
 
 	noteFile = "note" // It is the one file in the snapshot of a note.
@@ -49,7 +49,7 @@ type note struct {
 
 	// Data is the key of the snapshot that the rest is about.
 	Data    string       `json:"data,omitempty"`
-	Tree    string       `json:"tree,omitempty"`    // With State. A snapshot that somebody has rewritten has another tree.
+	Tree    string       `json:"tree,omitempty"`    // With Backup. A snapshot that somebody has rewritten has another tree.
 	State   *model.State `json:"state,omitempty"`   // The data form this backup. The note's file has their table.
 	Hold    string       `json:"hold,omitempty"`    // This holder pins the backup.
 	Release []string     `json:"release,omitempty"` // These holders remove their pins.

@@ -20,7 +20,7 @@ import (
 	"github.com/urbd/urbd/internal/stored"
 )
 
-// Resource is what a Keeper needs from the daemon.
+// Resource is what a Manager needs from the daemon.
 type Resource interface {
 	View() View
 	Send(ctx context.Context, node uint8, n Note) error

@@ -37,7 +37,7 @@ type Report struct {
 	Lacking uint64 // The bytes of the sound ranges in which a disk still lacks a checksum.
 }
 
-// comparison is one call of Compare or Learn.
+// comparison is one call of Compare or Backfill.
 type comparison struct {
 	Volume
 	Report

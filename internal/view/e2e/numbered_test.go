@@ -11,7 +11,7 @@ import (
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-// This file has a load of numbered steps across two volumes, and the judge of an image of it. Each of several lanes has
+// This file has a load of numbered steps across two volumes, and the checker for an image of it. Each of several lanes has
 // cells of its own, and begins a step only when its last one was answered. So an image of one instant shows a prefix of
 // each lane's steps.
 

@@ -16,7 +16,7 @@ import (
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-// This file makes the backups of a world, and judges every state in their folder with qemu-img.
+// This file makes the backups of a world, and verifies every backup in their folder with qemu-img.
 
 // fakeSSH runs the far side on the same node, and notes its process so that it can be killed.
 const fakeSSH = `#!/bin/bash
@@ -58,7 +58,7 @@ func (w *world) backupCommand() string {
 
 var stateName = regexp.MustCompile(`^\d{4}-.*Z-(\d+)$`)
 
-// judgeStates checks that each state shows a prefix, always the same one, and no shorter one than the state before it. It
+// judgeStates checks that each backup shows a prefix, always the same one, and no shorter one than the backup before it. It
 // returns that of the newest state.
 func (w *world) judgeStates() (newest prefix, err error) {
 	entries, err := os.ReadDir(w.folder)

@@ -167,9 +167,9 @@ const (
 	Broken                    // The view has failed. Length bytes follow that say why.
 
 	// Check is a Sync that also asks for the checksums of the whole blocks in the Length bytes at Offset of Volume. Its Synced
-	// is followed by Length bytes of Sums. A block that has been written since the instant has none.
+	// is followed by Length bytes of Checksums. A block that has been written since the instant has none.
 	Check
-	// OldSums comes before an Old or OldZeroes of which some block has failed its checksum. Length bytes of Sums follow,
+	// OldSums comes before an Old or OldZeroes of which some block has failed its checksum. Length bytes of Checksums follow,
 	// in which only such blocks have one.
 	OldSums
 )

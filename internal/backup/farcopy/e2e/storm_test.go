@@ -19,7 +19,7 @@ import (
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-// This file has the storm of the repeated backup, and its judge. troubles_test.go and misleading_test.go have what goes wrong in it.
+// This file has the storm of the repeated backup, and its checker. troubles_test.go and misleading_test.go have what goes wrong in it.
 
 // storm is a site that repeats its backup under load.
 type storm struct {

@@ -20,7 +20,7 @@ import (
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-// This file has the storm of snapshots and rollbacks, and its judge. undotroubles_test.go has what happens in it.
+// This file has the storm of snapshots and rollbacks, and its checker. undotroubles_test.go has what happens in it.
 
 var placeKind = flag.String("place", "restic", "where TestUndoStorm keeps its states: restic or folder")
 
