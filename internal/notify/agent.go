@@ -33,15 +33,15 @@ const (
 
 // A request travels on the standard input of ssh, so the URL is on no command line.
 type request struct {
-	Do       step
-	Settings *notifyfile.Settings
+	Do       step                 `json:"Do"`
+	Settings *notifyfile.Settings `json:"Settings"`
 }
 
 // reply has what a node has after a step.
 type reply struct {
-	Settings *notifyfile.Settings // It is nil if the node has none that can be used.
-	Problems []string             // As health says them.
-	Failures []string             // Of stepTest, with an element for each way. That of a success is empty.
+	Settings *notifyfile.Settings `json:"Settings"` // It is nil if the node has none that can be used.
+	Problems []string             `json:"Problems"` // As health says them.
+	Failures []string             `json:"Failures"` // Of stepTest, with an element for each way. That of a success is empty.
 }
 
 // Handler returns the agent's handler for the requests of this package.

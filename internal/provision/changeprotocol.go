@@ -30,59 +30,61 @@ const (
 )
 
 type changeRequest struct {
-	Resource string // stepInspect. The later steps of a session are about the same resource.
+	Resource string `json:"Resource"` // stepInspect. The later steps of a session are about the same resource.
 
-	Volume   volume // stepInspect: the disks of the command line. stepExamine, stepPrepare: the new disks.
-	Slots    uint32 // stepExamine, stepPrepare
-	Need     uint64 // stepPrepare: the bytes that the meta data have to leave
-	Stamp    uint64 // stepPrepare: the device UUID of the meta data
-	Text     []byte // stepTry, stepWrite. Comments need not be UTF-8, which a string in JSON would be.
-	SkipDisk bool   // stepAdjust
-	Wipe     bool   // stepErase: the data go too.
+	Volume   volume `json:"Volume"`   // stepInspect: the disks of the command line. stepExamine, stepPrepare: the new disks.
+	Slots    uint32 `json:"Slots"`    // stepExamine, stepPrepare
+	Need     uint64 `json:"Need"`     // stepPrepare: the bytes that the meta data have to leave
+	Stamp    uint64 `json:"Stamp"`    // stepPrepare: the device UUID of the meta data
+	Text     []byte `json:"Text"`     // stepTry, stepWrite. Comments need not be UTF-8, which a string in JSON would be.
+	SkipDisk bool   `json:"SkipDisk"` // stepAdjust
+	Wipe     bool   `json:"Wipe"`     // stepErase: the data go too.
 
-	WaivesRedundancy bool   `json:",omitzero"` // stepAdjust
-	NewClient        string `json:",omitzero"` // stepAdjust: the node that joins a rescue without its disk
-	Leaves           bool   `json:",omitzero"` // stepRemove: the other nodes go on without this one.
+	WaivesRedundancy bool   `json:"WaivesRedundancy,omitzero"` // stepAdjust
+	NewClient        string `json:"NewClient,omitzero"`        // stepAdjust: the node that joins a rescue without its disk
+	Leaves           bool   `json:"Leaves,omitzero"`           // stepRemove: the other nodes go on without this one.
 
-	Removed []string `json:",omitempty"` // stepWrite: these nodes leave the file, and cannot be told.
+	Removed []string `json:"Removed,omitempty"` // stepWrite: these nodes leave the file, and cannot be told.
 
-	KeepsRoom  bool   `json:",omitzero"` // stepZero, stepResize: the new room is not zeroed.
-	ZeroesFrom uint64 `json:",omitzero"` // stepPrepare: the size of the volume. The daemon zeroes the rest of the disk.
+	KeepsRoom  bool   `json:"KeepsRoom,omitzero"`  // stepZero, stepResize: the new room is not zeroed.
+	ZeroesFrom uint64 `json:"ZeroesFrom,omitzero"` // stepPrepare: the size of the volume. The daemon zeroes the rest of the disk.
 
-	Newcomer uint32 `json:",omitzero"` // stepAccept: its node-id
+	Newcomer uint32 `json:"Newcomer,omitzero"` // stepAccept: its node-id
 
-	Sums *sumsWish `json:",omitempty"` // stepPrepare: nil for a disk without checksums
+	Sums *sumsWish `json:"Sums,omitempty"` // stepPrepare: nil for a disk without checksums
 
-	Disk, MetaDisk *diskFacts // stepPrepare: what the plan has shown
+	Disk     *diskFacts `json:"Disk"`     // stepPrepare: what the plan has shown
+	MetaDisk *diskFacts `json:"MetaDisk"` // stepPrepare: what the plan has shown
 }
 
 type changeReply struct {
-	Inspection     *inspection
-	State          *control.Resource // stepState. It is nil if the resource is not up.
-	Definition     *definition       // stepTry
-	Disk, MetaDisk *diskFacts        // stepExamine
-	Scrub          uint64            `json:",omitempty"` // stepScrub: its ID
-	LeftToZero     uint64            `json:",omitzero"`  // stepZero: in bytes
-	Notes          []string          // They are for the administrator.
-	Left           *leftovers        `json:",omitempty"` // stepErase: the blocks that were set aside. stepRemove: all that stays.
+	Inspection *inspection       `json:"Inspection"`
+	State      *control.Resource `json:"State"`               // stepState. It is nil if the resource is not up.
+	Definition *definition       `json:"Definition"`          // stepTry
+	Disk       *diskFacts        `json:"Disk"`                // stepExamine
+	MetaDisk   *diskFacts        `json:"MetaDisk"`            // stepExamine
+	Scrub      uint64            `json:"Scrub,omitempty"`     // stepScrub: its ID
+	LeftToZero uint64            `json:"LeftToZero,omitzero"` // stepZero: in bytes
+	Notes      []string          `json:"Notes"`               // They are for the administrator.
+	Left       *leftovers        `json:"Left,omitempty"`      // stepErase: the blocks that were set aside. stepRemove: all that stays.
 }
 
 // inspection is what a node has of a resource.
 type inspection struct {
 	survey
-	Text        []byte            // of survey.File
-	Definition  *definition       // It is nil if the configuration lacks the resource.
-	State       *control.Resource // It is nil if the resource is not up.
-	Kept        leftovers
-	Keys        *keyring `json:",omitempty"` // It is nil if the node lacks the resource.
-	HasService  bool
-	ServiceMode servicefile.Mode // It is empty without a service that can be read.
-	HasBackup   bool             // It repeats a backup of the resource.
-	HasHome     bool             `json:",omitzero"` // It knows a place for the snapshots of the resource.
-	Sector      uint32           // The largest sector of the disks that are attached.
-	Room        uint64           // The bytes that the disk of the only volume has for it. It is 0 if no disk is attached.
-	Unmaps      bool             `json:",omitzero"` // That disk is known to zero new room without writing each block.
+	Text        []byte            `json:"Text"`       // of survey.File
+	Definition  *definition       `json:"Definition"` // It is nil if the configuration lacks the resource.
+	State       *control.Resource `json:"State"`      // It is nil if the resource is not up.
+	Kept        leftovers         `json:"Kept"`
+	Keys        *keyring          `json:"Keys,omitempty"` // It is nil if the node lacks the resource.
+	HasService  bool              `json:"HasService"`
+	ServiceMode servicefile.Mode  `json:"ServiceMode"`      // It is empty without a service that can be read.
+	HasBackup   bool              `json:"HasBackup"`        // It repeats a backup of the resource.
+	HasHome     bool              `json:"HasHome,omitzero"` // It knows a place for the snapshots of the resource.
+	Sector      uint32            `json:"Sector"`           // The largest sector of the disks that are attached.
+	Room        uint64            `json:"Room"`             // The bytes that the disk of the only volume has for it. It is 0 if no disk is attached.
+	Unmaps      bool              `json:"Unmaps,omitzero"`  // That disk is known to zero new room without writing each block.
 
 	// Named has the disks of the request, under the names of the configuration where these are the same devices.
-	Named volume
+	Named volume `json:"Named"`
 }

@@ -15,8 +15,8 @@ const largestSectorWithSums = 4096
 
 // sumsWish asks for checksums on a new disk. A disk that lacks the room gets them when it has grown.
 type sumsWish struct {
-	Needs     uint64 // The bytes that the checksums have to leave for the volume.
-	KeepsData bool   // The disk has data that stay, and whose checksums have to be learnt.
+	Needs     uint64 `json:"Needs"`     // The bytes that the checksums have to leave for the volume.
+	KeepsData bool   `json:"KeepsData"` // The disk has data that stay, and whose checksums have to be learnt.
 }
 
 // sumsFor returns the wish for a disk whose volume needs so many bytes, or nil if it is to have no checksums.

@@ -14,31 +14,33 @@ import (
 
 // definition is what a node's configuration says of the resource, with all that it inherits.
 type definition struct {
-	Hosts      []host // The witness is none of them.
-	Witness    *confedit.Witness
-	DerivedIDs bool
+	Hosts      []host            `json:"Hosts"` // The witness is none of them.
+	Witness    *confedit.Witness `json:"Witness"`
+	DerivedIDs bool              `json:"DerivedIDs"`
 
-	Quorum, Redundancy forecast.Rule
-	SetsQuorum         bool   // The option quorum is written, perhaps as "off".
-	EndsRecord         string // It names an option that allows no record, if there is one.
-	TwoPrimaries       bool   `json:",omitzero"` // A connection allows two Primaries.
-	SetsEncryption     bool   // A connection has the option tls or require-encryption written.
-	Demands            bool   // A connection has 'require-encryption yes'.
-	Options            string // All options outside of the hosts, as a dump.
+	Quorum         forecast.Rule `json:"Quorum"`
+	Redundancy     forecast.Rule `json:"Redundancy"`
+	SetsQuorum     bool          `json:"SetsQuorum"`            // The option quorum is written, perhaps as "off".
+	EndsRecord     string        `json:"EndsRecord"`            // It names an option that allows no record, if there is one.
+	TwoPrimaries   bool          `json:"TwoPrimaries,omitzero"` // A connection allows two Primaries.
+	SetsEncryption bool          `json:"SetsEncryption"`        // A connection has the option tls or require-encryption written.
+	Demands        bool          `json:"Demands"`               // A connection has 'require-encryption yes'.
+	Options        string        `json:"Options"`               // All options outside of the hosts, as a dump.
 }
 
 // host is a node of a definition.
 type host struct {
 	confedit.Host
-	Volumes []volume
+	Volumes []volume `json:"Volumes"`
 }
 
 // volume has the disks of a volume on one node.
 type volume struct {
-	Number, Minor int
-	Disk          string // It is empty for a node without a disk.
-	MetaDisk      string // It is empty for internal meta data.
-	IsIndexed     bool   // The meta data are in a numbered place of MetaDisk.
+	Number    int    `json:"Number"`
+	Minor     int    `json:"Minor"`
+	Disk      string `json:"Disk"`      // It is empty for a node without a disk.
+	MetaDisk  string `json:"MetaDisk"`  // It is empty for internal meta data.
+	IsIndexed bool   `json:"IsIndexed"` // The meta data are in a numbered place of MetaDisk.
 }
 
 func (v volume) hasSameDisks(o volume) bool { return v.Disk == o.Disk && v.MetaDisk == o.MetaDisk }

@@ -158,8 +158,8 @@ func isHole(dev io.ReaderAt, at, length uint64) bool {
 
 // spareRoom is the part of a new disk that the volume does not use. The daemon zeroes it before the volume may grow there.
 type spareRoom struct {
-	From   uint64 // In bytes. It is 0 if the disk has no such part, or if that is to be used as it is.
-	IsKept bool   // Its data stay until a growth needs the room.
+	From   uint64 `json:"From"`   // In bytes. It is 0 if the disk has no such part, or if that is to be used as it is.
+	IsKept bool   `json:"IsKept"` // Its data stay until a growth needs the room.
 }
 
 // createMeta writes fresh meta data, with checksums unless sums is nil. The stamp is in their superblock, which is written last.

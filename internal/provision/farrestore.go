@@ -29,34 +29,36 @@ const (
 )
 
 type startRequest struct {
-	IsTrial bool                 // stepService, stepRoom: nothing is changed.
-	Service *servicefile.Service `json:",omitempty"`
-	Needs   map[int]uint64       `json:",omitempty"` // stepRoom: the bytes of each volume
+	IsTrial bool                 `json:"IsTrial"` // stepService, stepRoom: nothing is changed.
+	Service *servicefile.Service `json:"Service,omitempty"`
+	Needs   map[int]uint64       `json:"Needs,omitempty"` // stepRoom: the bytes of each volume
 
 	// stepRestore has at most one of these.
-	Remember   *control.Restore `json:",omitempty"`
-	Open       []model.Volume   `json:",omitempty"`
-	Write      *writeRequest    `json:",omitempty"`
-	NotesStart bool             `json:",omitzero"` // The node notes that it has neither a backup nor messages yet.
+	Remember   *control.Restore `json:"Remember,omitempty"`
+	Open       []model.Volume   `json:"Open,omitempty"`
+	Write      *writeRequest    `json:"Write,omitempty"`
+	NotesStart bool             `json:"NotesStart,omitzero"` // The node notes that it has neither a backup nor messages yet.
 }
 
 type writeRequest struct {
-	Target           int // an index into Open
-	Pieces           []piece
-	Finishes, Closes bool
+	Target   int     `json:"Target"` // an index into Open
+	Pieces   []piece `json:"Pieces"`
+	Finishes bool    `json:"Finishes"`
+	Closes   bool    `json:"Closes"`
 }
 
 // A piece has either data or zeroes.
 type piece struct {
-	Offset int64
-	Data   []byte `json:",omitempty"`
-	Zeroes int64  `json:",omitempty"`
+	Offset int64  `json:"Offset"`
+	Data   []byte `json:"Data,omitempty"`
+	Zeroes int64  `json:"Zeroes,omitempty"`
 }
 
 type startReply struct {
-	IsPrimary, HasGoodDisks bool
-	Last                    control.Restore
-	Notes                   []string // stepRoom: a sentence for each disk that is changed
+	IsPrimary    bool            `json:"IsPrimary"`
+	HasGoodDisks bool            `json:"HasGoodDisks"`
+	Last         control.Restore `json:"Last"`
+	Notes        []string        `json:"Notes"` // stepRoom: a sentence for each disk that is changed
 }
 
 // farResource is a restore.Destination behind an agent.

@@ -13,9 +13,9 @@ import (
 
 // keyring has the public keys that a node has stored.
 type keyring struct {
-	Own []byte // It is nil if the node has none yet.
+	Own []byte `json:"Own"` // It is nil if the node has none yet.
 	// Demanded has what the node demands of its peers, by node-id. A key is empty if it is lost, and no machine passes then.
-	Demanded map[int][]byte
+	Demanded map[int][]byte `json:"Demanded"`
 }
 
 func (a *agent) readKeys(d *definition) *keyring {

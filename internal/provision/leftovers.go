@@ -17,9 +17,9 @@ import (
 
 // leftovers are the paths of those data.
 type leftovers struct {
-	Blocks  []string // destroy --wipe overwrites and removes these.
-	Changed []string // A command has written blocks there, and somebody has changed or replaced the file since.
-	Backups []string // Folders of backups, which belong to the user.
+	Blocks  []string `json:"Blocks"`  // destroy --wipe overwrites and removes these.
+	Changed []string `json:"Changed"` // A command has written blocks there, and somebody has changed or replaced the file since.
+	Backups []string `json:"Backups"` // Folders of backups, which belong to the user.
 }
 
 func (a *agent) leftovers() *leftovers {

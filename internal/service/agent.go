@@ -40,38 +40,39 @@ const (
 const moveLifetime = 10 * time.Second
 
 type request struct {
-	Step     step
-	Resource string
-	Service  *servicefile.Service
-	Planned  []PlannedVolume `json:",omitempty"`
-	Mode     servicefile.Mode
-	Why      string // for stepAttract and stepRepel, as in servicefile.Move
-	Units    []string
+	Step     step                 `json:"Step"`
+	Resource string               `json:"Resource"`
+	Service  *servicefile.Service `json:"Service"`
+	Planned  []PlannedVolume      `json:"Planned,omitempty"`
+	Mode     servicefile.Mode     `json:"Mode"`
+	Why      string               `json:"Why"` // for stepAttract and stepRepel, as in servicefile.Move
+	Units    []string             `json:"Units"`
 }
 
 // state is what a node has.
 type state struct {
-	Service *servicefile.Service // nil if it has none, or one that cannot be read
-	HasFile bool
-	Status  *servicefile.Status // nil if no promoter is at work
-	Log     string              // Status.Log
-	IsHere  bool                // The service has been started here, and has not been stopped.
+	Service *servicefile.Service `json:"Service"` // nil if it has none, or one that cannot be read
+	HasFile bool                 `json:"HasFile"`
+	Status  *servicefile.Status  `json:"Status"` // nil if no promoter is at work
+	Log     string               `json:"Log"`    // Status.Log
+	IsHere  bool                 `json:"IsHere"` // The service has been started here, and has not been stopped.
 
-	Down         string // Why the resource cannot be used on the node, or "".
-	IsPrimary    bool
-	IsClient     bool // It is meant to have no disks.
-	HasGoodDisks bool
-	IsRestoring  bool     // A restore has not ended, so no promoter starts the service.
-	Peers        int      // How many are configured.
-	Connected    []string // The names of its connected peers.
+	Down         string   `json:"Down"` // Why the resource cannot be used on the node, or "".
+	IsPrimary    bool     `json:"IsPrimary"`
+	IsClient     bool     `json:"IsClient"` // It is meant to have no disks.
+	HasGoodDisks bool     `json:"HasGoodDisks"`
+	IsRestoring  bool     `json:"IsRestoring"` // A restore has not ended, so no promoter starts the service.
+	Peers        int      `json:"Peers"`       // How many are configured.
+	Connected    []string `json:"Connected"`   // The names of its connected peers.
 
-	Refusals, Plan []string            // for stepCheck
-	History        servicefile.History // for stepHistory
-	Active         []string            // for stepActiveUnits
+	Refusals []string            `json:"Refusals"` // for stepCheck
+	Plan     []string            `json:"Plan"`     // for stepCheck
+	History  servicefile.History `json:"History"`  // for stepHistory
+	Active   []string            `json:"Active"`   // for stepActiveUnits
 
 	// Doubts name the units that could not be kept to one node. They refuse a set-up, but a service that exists goes on.
-	Doubts []string
-	Unsure []string // It is members.Set.Unsure.
+	Doubts []string `json:"Doubts"`
+	Unsure []string `json:"Unsure"` // It is members.Set.Unsure.
 }
 
 // Handler returns the agent's handler for the requests of this package. setup is the path of urbdsetup.

@@ -15,8 +15,9 @@ import (
 
 // A PlannedVolume is a volume as a node has it when apply has ended.
 type PlannedVolume struct {
-	Number, Minor uint32
-	HasDisk       bool
+	Number  uint32 `json:"Number"`
+	Minor   uint32 `json:"Minor"`
+	HasDisk bool   `json:"HasDisk"`
 }
 
 // CheckSpread changes nothing. It returns what would make Spread fail, or else the lines that a plan has to show.

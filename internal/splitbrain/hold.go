@@ -20,8 +20,8 @@ import (
 // progress is the content of the first file. It lets an interrupted repair be repeated although
 // the daemon, which has connected meanwhile, reports no split brain any more.
 type progress struct {
-	Kept  string
-	UUIDs []uint64 // the current UUIDs of the volumes
+	Kept  string   `json:"Kept"`
+	UUIDs []uint64 `json:"UUIDs"` // the current UUIDs of the volumes
 }
 
 type hold struct {

@@ -12,11 +12,13 @@ import (
 
 // This file lets the commands ask the running witness for what its folder cannot tell.
 
-type adminRequest struct{ SendTest bool }
+type adminRequest struct {
+	SendTest bool `json:"SendTest"`
+}
 
 type adminReply struct {
-	Connected map[string]int // How many servers have a link, by resourceKey.
-	Test      teller.TestResult
+	Connected map[string]int    `json:"Connected"` // How many servers have a link, by resourceKey.
+	Test      teller.TestResult `json:"Test"`
 }
 
 func resourceKey(site, resource link.Number) string { return site.String() + "/" + resource.String() }

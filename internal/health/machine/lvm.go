@@ -17,9 +17,9 @@ import (
 
 // A LowerDisk is a disk below a volume.
 type LowerDisk struct {
-	Names          []string // The path that the configuration gives, and what it links to.
-	Aliases        []string // The other names that a physical volume has below /dev. LVM goes by them too.
-	PhysicalVolume bool     // Its data begin with the label of LVM.
+	Names          []string `json:"Names"`          // The path that the configuration gives, and what it links to.
+	Aliases        []string `json:"Aliases"`        // The other names that a physical volume has below /dev. LVM goes by them too.
+	PhysicalVolume bool     `json:"PhysicalVolume"` // Its data begin with the label of LVM.
 }
 
 // LookAtDisk reads the start of a lower disk, past the page cache.

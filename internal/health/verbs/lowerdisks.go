@@ -25,8 +25,8 @@ const diskPatience = 5 * time.Second
 
 // diskLook is what the child prints.
 type diskLook struct {
-	Disk  machine.LowerDisk
-	Error string
+	Disk  machine.LowerDisk `json:"Disk"`
+	Error string            `json:"Error"`
 }
 
 func (c command) lookAtDisk() int {

@@ -18,8 +18,8 @@ const TestTimeout = SendPatience + 15*time.Second
 
 // A TestResult is what the sender of the real messages answers to "notify test".
 type TestResult struct {
-	Settings *notifyfile.Settings // Those that the sender has used.
-	Failures []string             // An element for each way, which is empty after a success.
+	Settings *notifyfile.Settings `json:"Settings"` // Those that the sender has used.
+	Failures []string             `json:"Failures"` // An element for each way, which is empty after a success.
 }
 
 // SendTest sends a test by all ways at once. s may be nil.

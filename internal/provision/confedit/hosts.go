@@ -14,11 +14,11 @@ import (
 
 // Host is what an edit may change about a node.
 type Host struct {
-	Name     string
-	ID       int
-	Address  config.Address
-	Disk     string // It is empty for a node without a disk.
-	MetaDisk string // It is empty for internal meta data.
+	Name     string         `json:"Name"`
+	ID       int            `json:"ID"`
+	Address  config.Address `json:"Address"`
+	Disk     string         `json:"Disk"`     // It is empty for a node without a disk.
+	MetaDisk string         `json:"MetaDisk"` // It is empty for internal meta data.
 }
 
 // HostOf returns the Host of a resource with one volume.

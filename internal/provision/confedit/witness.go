@@ -13,11 +13,11 @@ import (
 
 // Witness is what a file says of a resource's witness: a host that is no machine, and a connection to it for each server.
 type Witness struct {
-	Name    string
-	ID      int
-	Address string
-	Keys    map[string]string   // The key of each server's link, by the server's name.
-	Options map[string][]string // The other statements that the section "net" of each link has.
+	Name    string              `json:"Name"`
+	ID      int                 `json:"ID"`
+	Address string              `json:"Address"`
+	Keys    map[string]string   `json:"Keys"`    // The key of each server's link, by the server's name.
+	Options map[string][]string `json:"Options"` // The other statements that the section "net" of each link has.
 }
 
 // WitnessOf returns the witness of a resource, or nil.
