@@ -1,35 +1,28 @@
-// Package provision is "urbdadm init": it sets up a new resource on all of its nodes.
+// Package provision has what the commands "urbdadm init", "apply" and "destroy" have in common: the parsed command line, the
+// options that they write, and the rules for new disks and for a witness.
 //
-//	Run --package remote--> Handler, one process on each node
-//	    survey     what the node has: its name, address, configuration and disks
-//	    (the plan is made from all surveys, shown, and confirmed)
-//	    configure  writes the resource's file
-//	    meta       zeroes the disk (zeroes.go), and makes meta data
-//	    start      starts the daemon, and brings the resource up
-//	    connect    waits for the peers
-//	    promote    on one node: declares its data the good ones
+// A command runs on one machine. It starts an agent on each node through ssh, collects facts, shows a plan, asks for
+// confirmation, and then has the agents carry the plan out. Every step is idempotent, so the administrator resumes an
+// interrupted command by repeating it.
 //
-// Requests and replies are lines of JSON on the standard input and output of ssh. The
-// command line that the remote shell sees is a constant.
+//	verbs      the options and help texts of the three commands
+//	create     "urbdadm init", also from a backup
+//	apply      "urbdadm apply": changes the nodes, disks, size or witness of a running resource
+//	destroy    "urbdadm destroy"
+//	enlarge    makes a volume fit a backup, for "urbdadm restore"
+//	nodeset    finds, contacts and locks the nodes of an existing resource
+//	protocol   the messages between a command and its agents
+//	agent      carries out the steps on one node
+//	reshape    computes a safe order of changes for apply, without I/O
+//	confedit   edits the file of a resource and keeps its comments and layout
+//	e2e        tests on real daemons
 //
-// Every step may be repeated. A later run takes secret, port and minor from the file that an
-// earlier run wrote, and recognises the earlier run's meta data by their device UUID.
+// The files of this package:
 //
-// "init --from" also restores a backup. newstart.go has its steps, carry.go the options that it takes over, and farrestore.go
-// the way of the blocks to another node. room.go makes a volume fit disks of its old size, also for "urbdadm restore".
-//
-// "urbdadm apply" and "urbdadm destroy" use the same way to the nodes, with the steps of changeprotocol.go:
-//
-//	crew.go       finds, contacts and locks the machines of a resource
-//	targets.go    what each machine has and shall have; newdisks.go judges the new disks
-//	observe.go    the facts from which package reshape plans
-//	texts.go      the files of each stage, by package confedit
-//	apply.go      carries the plan out; await.go waits for a whole cluster, changeshow.go prints
-//	lastcopy.go   checks the disks that stay before one is taken away
-//	destroy.go    takes a resource down and off all its machines
-//
-// witness.go and changewitness.go give two nodes a witness.
-//
-// changeagent.go, changedisks.go and changefiles.go are the agent's side of them. confine.go limits an agent to one
-// resource, for a control plane that is not trusted with the whole node.
+//	spec.go      Spec, the resource that the command line describes
+//	command.go   modes, confirmation and shared output
+//	options.go   the lines that init and apply write into a resource's file
+//	disks.go     checksums, device UUIDs and size estimates for new disks
+//	witness.go   the witness of the command line, and its keys
+//	notify.go    copies the settings of "urbdadm notify" to new nodes
 package provision

@@ -10,7 +10,9 @@ import (
 	"unicode/utf8"
 
 	"github.com/urbd/urbd/control/config"
+	"github.com/urbd/urbd/internal/backup"
 	"github.com/urbd/urbd/internal/pattern"
+	"github.com/urbd/urbd/internal/provision/protocol"
 	"github.com/urbd/urbd/replication/md"
 )
 
@@ -30,8 +32,8 @@ type Spec struct {
 
 	Overwritten []string // For apply without Nodes: the hosts of the file whose new disks may hold data.
 
-	From    *Origin // It is nil unless the resource starts from a backup.
-	further []*Spec // With From, one for each volume after the first. Each has the nodes that have disks.
+	From         *Origin // It is nil unless the resource starts from a backup.
+	ExtraVolumes []*Spec // With From, one for each volume after the first. Each has the nodes that have disks.
 }
 
 // Node is one machine of a Spec.
@@ -45,10 +47,9 @@ type Node struct {
 }
 
 var (
-	resourceName = pattern.Lazy(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}$`)
 	// ssh may put user and host into the shell command of a ProxyCommand, so they are plain words.
-	sshHost  = pattern.Lazy(`^([A-Za-z0-9_][A-Za-z0-9_.-]*@)?[A-Za-z0-9_][A-Za-z0-9_.:-]*$`)
-	nodeName = pattern.Lazy(`^[A-Za-z0-9_][A-Za-z0-9_.-]*$`)
+	SshHost  = pattern.Lazy(`^([A-Za-z0-9_][A-Za-z0-9_.-]*@)?[A-Za-z0-9_][A-Za-z0-9_.:-]*$`)
+	NodeName = pattern.Lazy(`^[A-Za-z0-9_][A-Za-z0-9_.-]*$`)
 )
 
 // ParseSpec reads the arguments RESOURCE HOST:DISK HOST:DISK ...
@@ -70,7 +71,7 @@ func parseNodes(args []string) (*Spec, error) {
 		if err != nil {
 			return nil, err
 		}
-		if _, err := s.node(n.Host); err == nil {
+		if _, err := s.Node(n.Host); err == nil {
 			return nil, fmt.Errorf("%s is named twice: give each node one disk. More volumes can be added to the configuration later", n.Host)
 		}
 		s.Nodes = append(s.Nodes, n)
@@ -78,16 +79,16 @@ func parseNodes(args []string) (*Spec, error) {
 	switch {
 	case len(s.Nodes) > md.MaxNodes:
 		return nil, fmt.Errorf("a resource can have at most %d nodes: leave some out", md.MaxNodes)
-	case len(s.Nodes) == 1 && s.disks() == 0:
+	case len(s.Nodes) == 1 && s.Disks() == 0:
 		return nil, fmt.Errorf("a single node needs a disk: name it, as in %s:/dev/sdb", s.Nodes[0].Host)
-	case len(s.Nodes) > 1 && s.disks() < 2:
+	case len(s.Nodes) > 1 && s.Disks() < 2:
 		return nil, errors.New("at least two nodes need a disk, or nothing is replicated: name a second one, as in beta:/dev/sdb")
 	}
 	return s, nil
 }
 
-// ParseNewStart is ParseSpec for a backup, which may have several volumes. Each node with a disk is named once for each.
-func ParseNewStart(args []string, from *Origin) (*Spec, error) {
+// ParseSpecFromBackup is ParseSpec for a backup, which may have several volumes. Each node with a disk is named once for each.
+func ParseSpecFromBackup(args []string, from *Origin) (*Spec, error) {
 	if len(args) < 2 {
 		return nil, errors.New("name the resource and its nodes, as in 'init demo alpha:/dev/sdb --from /var/backups/demo'")
 	}
@@ -117,10 +118,10 @@ func ParseNewStart(args []string, from *Origin) (*Spec, error) {
 		if err != nil {
 			return nil, err
 		}
-		if further.disks() != s.disks() || len(slices.Compact(slices.Sorted(slices.Values(args)))) < len(args) {
+		if further.Disks() != s.Disks() || len(slices.Compact(slices.Sorted(slices.Values(args)))) < len(args) {
 			return nil, errors.New("each volume needs a disk of its own on each node that has disks: name them as in alpha:/dev/sdb alpha:/dev/sdc")
 		}
-		s.further = append(s.further, further)
+		s.ExtraVolumes = append(s.ExtraVolumes, further)
 	}
 	s.From = from
 	return s, nil
@@ -130,17 +131,17 @@ func ParseNewStart(args []string, from *Origin) (*Spec, error) {
 func ParseChange(args []string) (*Spec, error) {
 	switch len(args) {
 	case 0:
-		return nil, errNameAllNodes
+		return nil, ErrNameAllNodes
 	case 1:
 		return &Spec{Resource: args[0], Minor: -1}, checkResourceName(args[0])
 	}
 	return parseNodes(args)
 }
 
-var errNameAllNodes = errors.New("name the resource and all nodes that it shall have, as in 'apply demo alpha:/dev/sdb beta:/dev/sdb gamma:none', or the resource alone")
+var ErrNameAllNodes = errors.New("name the resource and all nodes that it shall have, as in 'apply demo alpha:/dev/sdb beta:/dev/sdb gamma:none', or the resource alone")
 
 func checkResourceName(name string) error {
-	if !resourceName().MatchString(name) || name == "all" || strings.HasPrefix(name, "minor-") {
+	if !protocol.ResourceName().MatchString(name) || name == "all" || strings.HasPrefix(name, "minor-") {
 		return fmt.Errorf("%q cannot be the name of a resource: use up to 64 letters, digits, '_', '.' and '-', and neither 'all' nor 'minor-N'", name)
 	}
 	return nil
@@ -153,7 +154,7 @@ func parseNode(arg string) (*Node, error) {
 	} else if n.Host, ok = strings.CutSuffix(arg, ":none"); !ok {
 		return nil, fmt.Errorf("%q is neither HOST:/dev/DISK nor HOST:none: write it as in alpha:/dev/sdb", arg)
 	}
-	if !sshHost().MatchString(n.Host) {
+	if !SshHost().MatchString(n.Host) {
 		return nil, fmt.Errorf("%q is no host name: use a name or an address that ssh knows, perhaps with 'root@' before it", n.Host)
 	}
 	return n, checkPath(n.Disk)
@@ -167,7 +168,7 @@ func checkPath(path string) error {
 	return nil
 }
 
-func (s *Spec) disks() (count int) {
+func (s *Spec) Disks() (count int) {
 	for _, n := range s.Nodes {
 		if n.Disk != "" {
 			count++
@@ -176,15 +177,15 @@ func (s *Spec) disks() (count int) {
 	return count
 }
 
-// slots is the number of bitmap slots: one for each other node, and two for later ones.
-func (s *Spec) slots() uint32 { return uint32(min(len(s.Nodes)+1, md.MaxNodes-1)) }
+// Slots is the number of bitmap slots: one for each other node, and two for later ones.
+func (s *Spec) Slots() uint32 { return uint32(min(len(s.Nodes)+1, md.MaxNodes-1)) }
 
-// name is the host without a user.
-func (n *Node) name() string { return n.Host[strings.IndexByte(n.Host, '@')+1:] }
+// Name is the host without a user.
+func (n *Node) Name() string { return n.Host[strings.IndexByte(n.Host, '@')+1:] }
 
-func (s *Spec) node(host string) (*Node, error) {
+func (s *Spec) Node(host string) (*Node, error) {
 	for _, n := range s.Nodes {
-		if n.Host == host || n.name() == host {
+		if n.Host == host || n.Name() == host {
 			return n, nil
 		}
 	}
@@ -192,15 +193,15 @@ func (s *Spec) node(host string) (*Node, error) {
 }
 
 func (s *Spec) nodeWithDisk(host string) (*Node, error) {
-	n, err := s.node(host)
+	n, err := s.Node(host)
 	if err == nil && n.Disk == "" {
 		return nil, fmt.Errorf("%s has no disk: name a node that has one", host)
 	}
 	return n, err
 }
 
-// keeper returns the node whose data shall stay, or nil.
-func (s *Spec) keeper() *Node {
+// KeptNode returns the node whose data shall stay, or nil.
+func (s *Spec) KeptNode() *Node {
 	for _, n := range s.Nodes {
 		if n.Keep {
 			return n
@@ -215,7 +216,7 @@ func (s *Spec) KeepData(host string) error {
 	if err != nil {
 		return err
 	}
-	if other := s.keeper(); other != nil && other != n {
+	if other := s.KeptNode(); other != nil && other != n {
 		return errors.New("the data of only one node can stay, because all disks become copies of it: give the option once")
 	}
 	n.Keep = true
@@ -250,7 +251,7 @@ func (s *Spec) SetAddress(arg string) error {
 	for _, n := range s.Nodes {
 		text, ok := strings.CutPrefix(arg, n.Host+":")
 		if !ok {
-			text, ok = strings.CutPrefix(arg, n.name()+":")
+			text, ok = strings.CutPrefix(arg, n.Name()+":")
 		}
 		if addr, err := netip.ParseAddr(text); ok && err == nil {
 			n.Address = addr.Unmap()
@@ -278,4 +279,20 @@ func (s *Spec) SetOption(arg string) error {
 		return nil
 	}
 	return fmt.Errorf("%q is not NAME=VALUE: name an option of the sections options, net or disk other than shared-secret, as in auto-promote=no", arg)
+}
+
+// Origin is the backup from which a resource starts anew.
+type Origin struct {
+	Place    backup.Place
+	State    string // Without it, the state is that of an unfinished run, or else the newest.
+	DataOnly bool   // The state's configuration, service and schedule are not looked at.
+	Progress func(step string, done, total int64)
+}
+
+// Voters counts the nodes and the witness.
+func (s *Spec) Voters() int {
+	if s.Witness != nil && s.Witness.Address != "" {
+		return len(s.Nodes) + 1
+	}
+	return len(s.Nodes)
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/internal/provision/confedit"
+	"github.com/urbd/urbd/internal/provision/protocol"
 	"github.com/urbd/urbd/internal/witness/link"
 	"github.com/urbd/urbd/replication/md"
 )
@@ -33,27 +34,19 @@ const (
 	// connected node with the lowest node-id that needs one.
 	witnessID = md.MaxNodes - 1
 
-	witnessPatience = 20 * time.Second // A check waits so long for a witness.
-	farewellLimit   = 3 * time.Second  // A former witness may be gone.
+	witnessTimeout    = 20 * time.Second // A check waits so long for a witness.
+	deregisterTimeout = 3 * time.Second  // A former witness may be gone.
 )
 
-// errNoPair refuses a witness for other nodes than two servers.
-var errNoPair = errors.New("a witness is the third vote of exactly two nodes, which both have a disk. Name two such nodes, or do without the witness")
+// ErrNoPair refuses a witness for other nodes than two servers.
+var ErrNoPair = errors.New("a witness is the third vote of exactly two nodes, which both have a disk. Name two such nodes, or do without the witness")
 
-// voters counts the nodes and the witness.
-func (s *Spec) voters() int {
-	if s.Witness != nil && s.Witness.Address != "" {
-		return len(s.Nodes) + 1
-	}
-	return len(s.Nodes)
-}
-
-// check asks the witness whether it would take the resource. That changes nothing.
-func (w *WantedWitness) check() error {
+// Check asks the witness whether it would take the resource. That changes nothing.
+func (w *WantedWitness) Check() error {
 	if w == nil || w.Address == "" || w.Address == link.Calls {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), witnessPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), witnessTimeout)
 	defer cancel()
 	if err := link.Check(ctx, w.Address, w.Token); err != nil {
 		return fmt.Errorf("the witness at %s cannot be used: %w", w.Address, err)
@@ -61,14 +54,14 @@ func (w *WantedWitness) check() error {
 	return nil
 }
 
-// checkApart refuses a witness at an address of one of the servers, which have these addresses by their names. A name that
+// CheckWitnessIsSeparate refuses a witness at an address of one of the servers, which have these addresses by their names. A name that
 // cannot be looked up is left to check.
-func checkApart(witness string, servers map[string][]netip.Addr) error {
+func CheckWitnessIsSeparate(witness string, servers map[string][]netip.Addr) error {
 	host, _, err := net.SplitHostPort(witness)
 	if err != nil {
 		return nil // There is no witness, or one that calls.
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), witnessPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), witnessTimeout)
 	defer cancel()
 	addresses, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 	for _, addr := range addresses {
@@ -86,34 +79,19 @@ func checkApart(witness string, servers map[string][]netip.Addr) error {
 	return nil
 }
 
-// checkWitness refuses a witness that a new resource could not use.
-func (p *plan) checkWitness() error {
-	if p.witness == nil {
-		return nil
-	}
-	servers := map[string][]netip.Addr{}
-	for _, m := range p.members {
-		servers[m.Name] = m.Addresses
-	}
-	if err := checkApart(p.witness.Address, servers); err != nil {
-		return err
-	}
-	return p.spec.Witness.check()
-}
-
-// keyAmong returns one of some keys that the token has made, or else a new one for these servers. So a repeated command keeps
+// ReuseOrMakeKey returns one of some keys that the token has made, or else a new one for these servers. So a repeated command keeps
 // the keys, and with them the witness's vote. Another token makes a new voter.
-func (w *WantedWitness) keyAmong(keys []string, servers []confedit.Host) link.Key {
+func (w *WantedWitness) ReuseOrMakeKey(keys []string, servers []confedit.Host) link.Key {
 	for _, text := range keys {
 		if key, err := link.ParseKey(text); err == nil && key.IsOf(w.Token) {
 			return key
 		}
 	}
-	return w.Token.KeyFor(rosterOf(servers))
+	return w.Token.KeyFor(RosterOf(servers))
 }
 
-// rosterOf returns a text that changes when a server is replaced.
-func rosterOf(servers []confedit.Host) string {
+// RosterOf returns a text that changes when a server is replaced.
+func RosterOf(servers []confedit.Host) string {
 	var lines []string
 	for _, h := range servers {
 		lines = append(lines, fmt.Sprintf("%d %q", h.ID, strings.ToLower(h.Name)))
@@ -122,13 +100,13 @@ func rosterOf(servers []confedit.Host) string {
 	return strings.Join(lines, "\n")
 }
 
-// witnessFor returns the witness of some servers, whose keys are siblings of key. like is the present witness, or nil.
-func (w *WantedWitness) witnessFor(servers []confedit.Host, key link.Key, like *confedit.Witness) *confedit.Witness {
+// WitnessFor returns the witness of some servers, whose keys are siblings of key. like is the present witness, or nil.
+func (w *WantedWitness) WitnessFor(servers []confedit.Host, key link.Key, like *confedit.Witness) *confedit.Witness {
 	next := &confedit.Witness{Name: witnessName, ID: witnessID, Address: w.Address, Keys: map[string]string{}}
 	if like != nil {
 		next.Name, next.ID, next.Options = like.Name, like.ID, like.Options
 	}
-	for slices.ContainsFunc(servers, func(h confedit.Host) bool { return sameName(h.Name, next.Name) }) {
+	for slices.ContainsFunc(servers, func(h confedit.Host) bool { return protocol.SameName(h.Name, next.Name) }) {
 		next.Name += "_"
 	}
 	for slices.ContainsFunc(servers, func(h confedit.Host) bool { return h.ID == next.ID }) {
@@ -140,15 +118,15 @@ func (w *WantedWitness) witnessFor(servers []confedit.Host, key link.Key, like *
 	return next
 }
 
-// dismiss has a former witness forget the resource. It is no error if that fails, because the witness may be lost. w may be nil.
+// DeregisterWitness has a former witness forget the resource. It is no error if that fails, because the witness may be lost. w may be nil.
 // remove is link.Remove or link.Bar.
-func dismiss(remove func(context.Context, string, link.Key) error, w *confedit.Witness, out io.Writer) {
+func DeregisterWitness(remove func(context.Context, string, link.Key) error, w *confedit.Witness, out io.Writer) {
 	if w == nil || w.Address == link.Calls {
 		return
 	}
 	var err error
 	for _, text := range w.Keys { // The key of any server that the witness still counts will do.
-		ctx, cancel := context.WithTimeout(context.Background(), farewellLimit)
+		ctx, cancel := context.WithTimeout(context.Background(), deregisterTimeout)
 		var key link.Key
 		if key, err = link.ParseKey(text); err == nil {
 			err = remove(ctx, w.Address, key)
@@ -160,18 +138,4 @@ func dismiss(remove func(context.Context, string, link.Key) error, w *confedit.W
 	if err != nil {
 		fmt.Fprintf(out, "The witness at %s was not told to forget its former vote, which does no harm.\n", w.Address)
 	}
-}
-
-// planWitness gives a new resource the witness of the command line.
-func (p *plan) planWitness() {
-	var keys []string
-	var servers []confedit.Host
-	for id, m := range p.members {
-		servers = append(servers, confedit.Host{Name: m.Name, ID: id})
-		for _, found := range secretLine().FindAllStringSubmatch(m.Existing, -1) {
-			keys = append(keys, found[1])
-		}
-	}
-	w := p.spec.Witness
-	p.witness = w.witnessFor(servers, w.keyAmong(keys, servers), nil)
 }

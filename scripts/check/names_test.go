@@ -21,7 +21,7 @@ var mayNumberNodes = map[string][][2]string{
 	"a name follows": {{"cmd/urbd-csi/internal/controller/health.go", "node "}},
 	"it is about the number itself": {{"cmd/urbdadm/internal/adm/drift.go", "node-id %d"}, {"cmd/urbdadm/internal/adm/words.go", "has no peer with"},
 		{"control/connection.go", "is used for peer node id"}, {"control/resource.go", "exists with node id"}, {"control/node/witness.go", "is the key of"},
-		{"internal/provision/changeshow.go", "with node-id"}, {"internal/witness/resource.go", "gives the witness the node-id"},
+		{"internal/provision/apply/show.go", "with node-id"}, {"internal/witness/resource.go", "gives the witness the node-id"},
 		{"replication/core_topology.go", "node-id %d"}},
 	"it is the syntax of a file":               {{"", "node-id %d;"}, {"control/node/internal/journal/", "peer %d "}},
 	"meta data and stored votes have no names": {{"replication/md/", ""}, {"cmd/urbdmeta/", ""}, {"replication/internal/record/encode.go", ""}},

@@ -19,6 +19,8 @@ import (
 // refusing are the packages whose errors an administrator reads.
 var refusing = []string{"control/config", "cmd/urbdsetup", "cmd/urbdmeta",
 	"cmd/urbdadm/internal/adm", "internal/health/allnodes", "internal/provision", "internal/provision/reshape", "internal/splitbrain",
+	"internal/provision/agent", "internal/provision/apply", "internal/provision/create", "internal/provision/destroy", "internal/provision/enlarge",
+	"internal/provision/nodeset", "internal/provision/protocol",
 	"internal/verb", "internal/backup/verbs", "internal/health/verbs", "internal/provision/verbs", "internal/scrub/verbs", "internal/service/verbs", "internal/view/verbs",
 	"internal/notify", "internal/notify/notifyfile", "internal/notify/verbs", "internal/remote", "internal/backup/repeater", "internal/backup/undo", "internal/service", "internal/service/servicefile"}
 

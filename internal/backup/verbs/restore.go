@@ -20,7 +20,7 @@ import (
 	"github.com/urbd/urbd/internal/cli/refusal"
 	"github.com/urbd/urbd/internal/cli/terminal"
 	"github.com/urbd/urbd/internal/folders"
-	"github.com/urbd/urbd/internal/provision"
+	"github.com/urbd/urbd/internal/provision/enlarge"
 	"github.com/urbd/urbd/internal/verb"
 )
 
@@ -191,7 +191,7 @@ func (c *restoreCall) run(ctx context.Context) error {
 }
 
 // open opens the target, or returns the plan by which a resource has to grow first.
-func (c *restoreCall) open(ctx context.Context) (*provision.Room, error) {
+func (c *restoreCall) open(ctx context.Context) (*enlarge.Plan, error) {
 	j := &c.job
 	if c.path != nil {
 		return nil, c.openPath(ctx)
@@ -203,7 +203,7 @@ func (c *restoreCall) open(ctx context.Context) (*provision.Room, error) {
 	if len(needs) == 0 {
 		return nil, j.Open(ctx)
 	}
-	room, err := provision.PlanRoom(j.Name, needs, c.Err)
+	room, err := enlarge.Prepare(j.Name, needs, c.Err)
 	if err != nil {
 		number := slices.Min(slices.Collect(maps.Keys(needs)))
 		return nil, fmt.Errorf("volume %d of %s is smaller than its backup, which has %d bytes. Choose a larger target, or grow this one. It cannot grow within its disks: %w", number, j.Name, needs[number], err)
@@ -212,8 +212,8 @@ func (c *restoreCall) open(ctx context.Context) (*provision.Room, error) {
 }
 
 // grow opens a resource after it has made room.
-func (c *restoreCall) grow(ctx context.Context, room *provision.Room) error {
-	if err := room.Make(); err != nil {
+func (c *restoreCall) grow(ctx context.Context, room *enlarge.Plan) error {
+	if err := room.Run(); err != nil {
 		return err
 	}
 	return c.job.Open(ctx)

@@ -6,6 +6,8 @@ import (
 
 	"github.com/urbd/urbd/internal/cli/getopt"
 	"github.com/urbd/urbd/internal/provision"
+	"github.com/urbd/urbd/internal/provision/apply"
+	"github.com/urbd/urbd/internal/provision/destroy"
 	"github.com/urbd/urbd/internal/verb"
 )
 
@@ -49,7 +51,7 @@ func (c command) applyChange() int {
 	if err != nil {
 		return c.UsageError(err)
 	}
-	if err := provision.Apply(spec, c.planMode(), c.streams()); err != nil {
+	if err := apply.Run(spec, c.planMode(), c.streams()); err != nil {
 		return c.Report(err)
 	}
 	return 0
@@ -84,8 +86,8 @@ func (c command) destroyResource() int {
 	if err != nil {
 		return c.UsageError(err)
 	}
-	what := provision.Destruction{Resource: spec.Resource, Wipe: c.Has("wipe"), Without: c.All("without"), OnlyHere: c.Has("only-here")}
-	if err := provision.Destroy(what, c.planMode(), c.streams()); err != nil {
+	what := destroy.Options{Resource: spec.Resource, Wipe: c.Has("wipe"), Without: c.All("without"), OnlyHere: c.Has("only-here")}
+	if err := destroy.Run(what, c.planMode(), c.streams()); err != nil {
 		return c.Report(err)
 	}
 	return 0

@@ -8,6 +8,7 @@ import (
 	"github.com/urbd/urbd/internal/cli/getopt"
 	"github.com/urbd/urbd/internal/cli/terminal"
 	"github.com/urbd/urbd/internal/provision"
+	"github.com/urbd/urbd/internal/provision/create"
 	"github.com/urbd/urbd/internal/verb"
 )
 
@@ -39,7 +40,7 @@ func (c command) initResource() int {
 	if err != nil {
 		return c.UsageError(err)
 	}
-	if err := provision.Run(spec, c.planMode(), c.streams()); err != nil {
+	if err := create.Run(spec, c.planMode(), c.streams()); err != nil {
 		return c.Report(err)
 	}
 	return 0
@@ -99,7 +100,7 @@ func (c command) parseInit() (*provision.Spec, error) {
 		}
 		line.Set(step)
 	}
-	return provision.ParseNewStart(c.Words, &provision.Origin{Place: place, State: c.First("state"), DataOnly: c.Has("data-only"), Progress: progress})
+	return provision.ParseSpecFromBackup(c.Words, &provision.Origin{Place: place, State: c.First("state"), DataOnly: c.Has("data-only"), Progress: progress})
 }
 
 func (c command) readNodeOptions(spec *provision.Spec) (err error) {

@@ -7,7 +7,7 @@ import (
 	backup "github.com/urbd/urbd/internal/backup/verbs"
 	"github.com/urbd/urbd/internal/cli/getopt"
 	"github.com/urbd/urbd/internal/notify"
-	"github.com/urbd/urbd/internal/provision"
+	provision "github.com/urbd/urbd/internal/provision/agent"
 	"github.com/urbd/urbd/internal/remote"
 	"github.com/urbd/urbd/internal/service"
 	"github.com/urbd/urbd/internal/verb"

@@ -1,0 +1,94 @@
+package agent
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/config"
+	"github.com/urbd/urbd/internal/backup/farcopy"
+	"github.com/urbd/urbd/internal/folders"
+	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/notify"
+	"github.com/urbd/urbd/internal/notify/notifyfile"
+	"github.com/urbd/urbd/internal/ondisk/knowndisks"
+	"github.com/urbd/urbd/internal/provision/protocol"
+)
+
+// This file is about the data of a resource that a node has outside its disks.
+
+func (a *agent) leftovers() *protocol.Leftovers {
+	name, roots := a.job.Resource, kept.Usual()
+	l := &protocol.Leftovers{Backups: roots.BackupFolders(name)}
+	if h, _, _ := farcopy.HomeOf(name); h != nil && h.Place != "" && !slices.Contains(l.Backups, h.Place) { // health tells of a damaged file.
+		l.Backups = append(l.Backups, h.Place)
+	}
+	for _, f := range roots.SavedBlocks(name) {
+		l.Blocks = append(l.Blocks, f.Path)
+	}
+	for _, c := range roots.Copies(name) {
+		if c.IsAsMade {
+			l.Blocks = append(l.Blocks, c.Path)
+		} else {
+			l.Changed = append(l.Changed, c.Path)
+		}
+	}
+	return l
+}
+
+// eraseBlocks wipes the saved blocks, or sets them aside and returns where they are.
+func (a *agent) eraseBlocks(wipe bool) (*protocol.Leftovers, error) {
+	if wipe {
+		return nil, kept.Usual().Wipe(a.job.Resource)
+	}
+	paths, err := kept.Usual().SetBlocksAside(a.job.Resource)
+	return &protocol.Leftovers{Blocks: paths}, err
+}
+
+// followRename fetches the files of a resource that has not been up since it got its name in the configuration. They stay
+// if the former name has other volumes too.
+func (a *agent) followRename(former string, h *protocol.Host) error {
+	for _, minor := range knowndisks.Open(folders.VarLib).Minors(former) {
+		if !slices.ContainsFunc(h.Volumes, func(v protocol.Volume) bool { return v.Minor == int(minor) }) {
+			return nil
+		}
+	}
+	return kept.Roots{kept.VarLib: folders.VarLib}.Rename(former, a.job.Resource, nil)
+}
+
+// forgetFormerVolumes removes the files of the volumes that neither the configuration nor the daemon has any more.
+func (a *agent) forgetFormerVolumes() error {
+	d, err := a.definition()
+	if err != nil {
+		return err
+	}
+	r, err := a.state()
+	if err != nil || r == nil {
+		return err
+	}
+	var volumes []int
+	for _, v := range cmp.Or(d.Host(a.survey.Name), &protocol.Host{}).Volumes {
+		volumes = append(volumes, v.Number)
+	}
+	for i := range r.Devices {
+		volumes = append(volumes, int(r.Devices[i].Volume))
+	}
+	return kept.Usual().ForgetVolumesBut(a.job.Resource, volumes)
+}
+
+// endMessages takes the settings from a machine that leaves its last resource, because their URL may have a token.
+func (a *agent) endMessages() (notes []string, _ error) {
+	if a.only != nil || !notifyfile.Exists() {
+		return nil, nil
+	}
+	conf, err := loadConfig()
+	if err != nil {
+		return nil, err
+	}
+	running, _ := daemonResources("") // Without a daemon nothing runs.
+	if slices.ContainsFunc(conf.List, func(r *config.Resource) bool { return r.Name != a.job.Resource }) ||
+		slices.ContainsFunc(running, func(r control.Resource) bool { return r.Name != a.job.Resource }) {
+		return nil, nil
+	}
+	return []string{a.survey.Name + " has no resource left, and sends no more messages."}, notify.RemoveHere()
+}

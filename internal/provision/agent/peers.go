@@ -1,0 +1,149 @@
+package agent
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/ondisk/knownpeers"
+	"github.com/urbd/urbd/internal/ondisk/removed"
+	"github.com/urbd/urbd/internal/provision/protocol"
+)
+
+// addClient makes a peer without a disk known to a daemon that has no record. A new peer counts as a lost disk until a second
+// command has made it a client. So it begins with an option that keeps it out of the count, and that adjust takes back.
+func (a *agent) addClient(name string) error {
+	r, err := a.state()
+	if err != nil || r == nil || slices.ContainsFunc(r.Devices, func(d control.Device) bool { return d.Stats.Promise == protocol.RecordPromise }) ||
+		slices.ContainsFunc(r.Connections, func(k control.Connection) bool { return protocol.SameName(k.Net.Name, name) }) {
+		return err
+	}
+	peer := a.job.Resource + ":" + name
+	if err := run(a.self, "new-peer", peer, "--allow-remote-read=no"); err != nil {
+		return err
+	}
+	return run(a.self, "peer-device-options", peer)
+}
+
+// forgetFormerPeers does what adjust leaves to the administrator where there is no record, or where it was too early.
+func (a *agent) forgetFormerPeers() error {
+	d, err := a.definition()
+	if err != nil || d == nil {
+		return err
+	}
+	for deadline := time.Now().Add(protocol.ConnectTimeout); ; time.Sleep(100 * time.Millisecond) {
+		r, err := a.state()
+		if err != nil || r == nil {
+			return err
+		}
+		ids, isSafe := formerPeers(r, d)
+		if isSafe {
+			return a.forget(ids)
+		}
+		if time.Now().After(deadline) {
+			return fmt.Errorf("the nodes that have left cannot be forgotten without ending the record. 'urbdadm health %s' there says more", r.Name)
+		}
+	}
+}
+
+// formerPeers returns the node ids that the meta data know and d lacks, and whether every record outlasts their end.
+func formerPeers(r *control.Resource, d *protocol.Definition) (ids []int, isSafe bool) {
+	var former, needed uint32
+	for _, dev := range r.Devices {
+		former |= dev.Facts.FormerPeers
+		if dev.Stats.Promise == protocol.RecordPromise && !dev.Facts.FormerPeersDispensable {
+			needed |= dev.Facts.FormerPeers
+		}
+	}
+	for _, h := range d.Hosts {
+		former &^= 1 << h.ID
+	}
+	for id := range 32 {
+		if former&(1<<id) != 0 {
+			ids = append(ids, id)
+		}
+	}
+	return ids, former&needed == 0
+}
+
+func (a *agent) forget(ids []int) error {
+	for _, id := range ids {
+		if err := run(a.program("urbdsetup"), "forget-peer", a.job.Resource, strconv.Itoa(id), "--keep-record"); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// acceptPeer leaves the keys to the daemon while the resource is up.
+func (a *agent) acceptPeer(nodeID uint32) error {
+	switch r, err := a.state(); {
+	case err != nil:
+		return err
+	case r == nil:
+		book, _ := knownpeers.Open(kept.NewHome(kept.Usual(), a.job.Resource)) // A file that cannot be read counts as a key of every peer.
+		if book.NodeIDs()&(1<<nodeID) != 0 {
+			book.Forget(1 << nodeID)
+			return book.Store()
+		}
+	case r.Facts.KnownPeers&(1<<nodeID) != 0:
+		return run(a.program("urbdsetup"), "forget-peer", a.job.Resource, strconv.Itoa(int(nodeID)), "--only-key")
+	}
+	return nil
+}
+
+// partFromWitness is the agent's side of StepDisconnectWitness. In an orderly disconnect a Primary first learns to do without that vote.
+func (a *agent) partFromWitness() error {
+	r, err := a.state()
+	k := protocol.WitnessConnection(r)
+	if err != nil || k == nil {
+		return err
+	}
+	disconnect := []string{"disconnect", a.job.Resource, fmt.Sprint(k.PeerNodeID)}
+	if run(a.program("urbdsetup"), disconnect...) == nil {
+		return nil
+	}
+	return run(a.program("urbdsetup"), append(disconnect, "--force")...)
+}
+
+func (a *agent) readKeys(d *protocol.Definition) *protocol.Keyring {
+	if d == nil {
+		return nil
+	}
+	keys := &protocol.Keyring{Own: knownpeers.PublicKey(kept.Usual()), Demanded: map[int][]byte{}}
+	book, _ := knownpeers.Open(kept.NewHome(kept.Usual(), a.job.Resource)) // A file that cannot be read has lost all keys.
+	for _, h := range d.Hosts {
+		if key := book.Known(uint32(h.ID), h.Name); key != nil || book.IsLost(uint32(h.ID)) {
+			keys.Demanded[h.ID] = key
+		}
+	}
+	return keys
+}
+
+// noteRemoved has the daemon answer peers that are about to leave the file. It takes their addresses from the daemon, so
+// a repeated run finds nothing to note.
+func (a *agent) noteRemoved(names []string) error {
+	if len(names) == 0 {
+		return nil
+	}
+	r, err := a.state()
+	if err != nil || r == nil {
+		return err
+	}
+	for _, k := range r.Connections {
+		if !protocol.HasName(names, k.Net.Name) {
+			continue
+		}
+		n := removed.Node{Name: k.Net.Name, NodeID: k.PeerNodeID}
+		for _, p := range k.Paths {
+			n.Paths = append(n.Paths, removed.Path{Local: p.MyAddr.AddrPort, Remote: p.PeerAddr.AddrPort})
+		}
+		if err := removed.Add(kept.NewHome(kept.Usual(), r.Name), n); err != nil {
+			return fmt.Errorf("%s could not be told of its removal later: %w", n.Name, err)
+		}
+	}
+	return nil
+}

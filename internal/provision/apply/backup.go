@@ -1,0 +1,82 @@
+package apply
+
+import (
+	"slices"
+
+	"github.com/urbd/urbd/internal/backup/repeater"
+	"github.com/urbd/urbd/internal/backup/undo"
+	"github.com/urbd/urbd/internal/provision"
+	"github.com/urbd/urbd/internal/provision/nodeset"
+	"github.com/urbd/urbd/internal/provision/reshape"
+)
+
+// This file is what apply does for a resource that has snapshots, or whose backup is repeated. A node that leaves loses the schedule in stepDown.
+
+func (c *change) hasBackup() bool {
+	return slices.ContainsFunc(c.All, func(p *nodeset.Node) bool { return p.IsKnown && p.HasBackup })
+}
+
+// spreadBackup gives the schedule to those nodes of a layout that stay and lack it. It may come from one that is to leave.
+func (c *change) spreadBackup(layout reshape.Layout) error {
+	if !c.hasBackup() {
+		return nil
+	}
+	j := &repeater.Job{Resource: c.Resource, Out: c.out, Err: c.Stderr}
+	var staying []string
+	for _, m := range layout {
+		p := c.Find(m.Name)
+		if !slices.Contains(c.Reached(), p) {
+			continue
+		}
+		j.Hosts = append(j.Hosts, p.Session.Host)
+		if m.Disk == "" {
+			j.Diskless = append(j.Diskless, p.Session.Host)
+		}
+		if c.targets[m.Name].wanted != nil {
+			staying = append(staying, p.Session.Host)
+		}
+	}
+	return j.Spread(staying)
+}
+
+// spreadHome is spreadBackup for the place of the snapshots.
+func (c *change) spreadHome(layout reshape.Layout) error {
+	j := &undo.Job{Resource: c.Resource, Out: c.out, Err: c.Stderr}
+	var staying []string
+	for _, m := range layout {
+		p := c.Find(m.Name)
+		if !slices.Contains(c.Reached(), p) {
+			continue
+		}
+		j.Hosts = append(j.Hosts, p.Session.Host)
+		if c.targets[m.Name].wanted != nil {
+			staying = append(staying, p.Session.Host)
+		}
+	}
+	if len(staying) == 0 || !slices.ContainsFunc(c.All, func(p *nodeset.Node) bool { return p.IsKnown && p.HasHome }) {
+		return nil
+	}
+	return j.Spread(staying)
+}
+
+// spreadDuties gives the messages, the service, the repeated backup and the place of the snapshots to the nodes of a layout.
+func (c *change) spreadDuties(layout reshape.Layout) error {
+	c.spreadMessages(layout)
+	if err := c.spreadService(layout); err != nil {
+		return err
+	}
+	if err := c.spreadBackup(layout); err != nil {
+		return err
+	}
+	return c.spreadHome(layout)
+}
+
+func (c *change) spreadMessages(layout reshape.Layout) {
+	var all []provision.NotifyHost
+	for _, m := range layout {
+		if p := c.Find(m.Name); slices.Contains(c.Reached(), p) {
+			all = append(all, provision.NotifyHost{Host: p.Session.Host, HasMessages: p.HasMessages, Stays: c.targets[m.Name].wanted != nil})
+		}
+	}
+	provision.DistributeNotifySettings(all, c.out, c.Stderr)
+}

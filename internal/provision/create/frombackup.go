@@ -1,0 +1,324 @@
+package create
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/config"
+	"github.com/urbd/urbd/internal/backup"
+	"github.com/urbd/urbd/internal/backup/model"
+	"github.com/urbd/urbd/internal/backup/restore"
+	"github.com/urbd/urbd/internal/backup/setup"
+	"github.com/urbd/urbd/internal/ondisk/signature"
+	"github.com/urbd/urbd/internal/proc/shell"
+	"github.com/urbd/urbd/internal/provision"
+	"github.com/urbd/urbd/internal/provision/protocol"
+	"github.com/urbd/urbd/internal/service"
+	"github.com/urbd/urbd/internal/service/servicefile"
+)
+
+// This file is what "init --from" adds to init. It only reads the backup's folder, which may belong to a site that is alive.
+
+// newStart is an Origin whose state is open.
+type newStart struct {
+	*provision.Origin
+	from    backup.Reader
+	state   model.State
+	setup   setup.Setup
+	carried []config.Setting
+
+	isUnfinished   bool   // An earlier run has begun to restore.
+	whyNotAService string // Why the nodes do not get the file of the state's service.
+}
+
+// openOrigin opens the state, and reads what it holds beside the volumes.
+func openOrigin(spec *provision.Spec, members []*member, stderr io.Writer) (_ *newStart, err error) {
+	s, word := &newStart{Origin: spec.From}, spec.From.State
+	var last control.Restore
+	for _, m := range members {
+		if m.Restore.Turn > last.Turn { // A node that was cut off may have missed the end. One that is in doubt knows nothing.
+			last = m.Restore
+		}
+	}
+	if s.isUnfinished = last.IsUnfinished(); s.isUnfinished && word == "" {
+		word = last.State
+	}
+	if s.from, err = s.Place.Open(context.Background(), word, stderr); err != nil {
+		if word != s.State {
+			err = fmt.Errorf("%w.\nAn earlier run has begun with that state. Choose another one with --state", err)
+		}
+		return nil, err
+	}
+	s.state = s.from.State()
+	if err := errors.Join(s.checkVolumes(spec), s.readSetup(spec)); err != nil {
+		s.from.Close()
+		return nil, err
+	}
+	return s, nil
+}
+
+func (s *newStart) checkVolumes(spec *provision.Spec) error {
+	if has, named := len(s.state.Volumes), 1+len(spec.ExtraVolumes); has != named {
+		return fmt.Errorf("the number of volumes is %d in the state %s, and %d on the command line. Name each node with a disk once for each volume, as in alpha:/dev/sdb alpha:/dev/sdc",
+			has, s.state.Name(), named)
+	}
+	return nil
+}
+
+func (s *newStart) readSetup(spec *provision.Spec) error {
+	if s.DataOnly {
+		return nil
+	}
+	files, err := s.from.Attachments()
+	if err == nil {
+		s.setup, err = setup.Read(files)
+	}
+	if err != nil {
+		return fmt.Errorf("what the state %s holds beside its volumes cannot be used: %w. Add --data-only to do without it", s.state.Name(), err)
+	}
+	s.carried = carriedSettings(s.setup.Resource, spec.Voters(), spec.Disks())
+	return nil
+}
+
+// sectorOf returns the largest sector on which the data of a volume can be used, or 0 if that is not known.
+func (s *newStart) sectorOf(v model.Volume, stderr io.Writer) uint32 {
+	from, err := s.Place.Open(context.Background(), s.state.Name(), stderr) // A failed read ends a reader on another machine.
+	if err != nil {
+		return 0
+	}
+	stored := restore.View(context.Background(), from)
+	defer stored.Close()
+	found, _, _ := signature.Read(stored.Volumes()[slices.IndexFunc(s.state.Volumes, func(o model.Volume) bool { return o.Number == v.Number })], uint64(v.Size))
+	return found.Sector
+}
+
+// prepareStart finds out what only the nodes or the state's data can tell.
+func (p *plan) prepareStart(stderr io.Writer) {
+	s := p.start
+	for _, part := range p.parts() {
+		if slices.ContainsFunc(part.members, func(m *member) bool { return m.Disk != nil && m.Disk.Sector > 512 }) {
+			part.mostSector = s.sectorOf(part.stored, stderr)
+		}
+	}
+	if s.setup.Service == nil {
+		return
+	}
+	if slices.ContainsFunc(s.setup.Service.Mounts, func(m servicefile.Mount) bool { return setup.IsIncomplete(m.Options) }) {
+		s.whyNotAService = "a state holds no password. Put that in the place of " + shell.Blank
+	}
+	if p.spec.Voters() == 2 {
+		s.whyNotAService = "two nodes need a third vote for it. Add a node or a witness with 'urbdadm apply'"
+	}
+	for _, m := range p.members {
+		if _, err := m.ask(protocol.Request{Step: protocol.StepService, Start: &protocol.RestoreRequest{Service: s.usableService(), IsTrial: true}}); err != nil {
+			s.whyNotAService = err.Error()
+		}
+	}
+}
+
+// usableService returns the state's service without a check that could only fail.
+func (s *newStart) usableService() *servicefile.Service {
+	usable := *s.setup.Service
+	if setup.IsIncomplete(usable.CheckCommand) {
+		usable.CheckCommand = ""
+	}
+	return &usable
+}
+
+// checkStoredRoom refuses a disk that cannot take the state's volume.
+func (p *plan) checkStoredRoom(m *member) error {
+	n, need := m.node, uint64(p.stored.Size)
+	switch {
+	case p.mostSector != 0 && m.Disk.Sector > p.mostSector:
+		return fmt.Errorf("%s has sectors of %d bytes, and the data of the state are made for sectors of at most %d bytes. Choose a disk with such sectors ('lsblk -o NAME,LOG-SEC' shows them)",
+			n.Disk, m.Disk.Sector, p.mostSector)
+	case p.usable(m) >= need:
+		return nil
+	}
+	other := "choose another disk"
+	if m.MetaDisk == nil && m.Disk.Size >= need && len(p.start.state.Volumes) == 1 {
+		other = fmt.Sprintf("put the meta data on another device with --meta-disk %s:/dev/DEVICE", n.Name())
+	}
+	return fmt.Errorf("%s is too small for volume %d of the state %s: %d KiB are missing. Make it larger, or %s", n.Disk, p.stored.Number, p.start.state.Name(), (p.growthFor(m, need)+1023)>>10, other)
+}
+
+// restores reports whether this run writes the state. It never does so over data that are whole.
+func (p *plan) restores() bool { return p.source() != nil || p.start.isUnfinished }
+
+// showStart prints what comes from the backup. Every handler and command is shown, because they will run as root.
+func (p *plan) showStart(w io.Writer) {
+	s := p.start
+	if !p.restores() {
+		fmt.Fprintf(w, "Nothing is restored. 'urbdadm restore' overwrites a resource that has data.\n")
+		return
+	}
+	fmt.Fprintf(w, "\nThe resource gets the state %s of %s, from %s. That folder is only read.\n", s.state.Name(), s.state.Resource, s.Place)
+	if len(s.setup.Settings) == 0 && s.setup.Service == nil && s.setup.Schedule == nil && !s.DataOnly {
+		fmt.Fprintln(w, "The state holds no options, no service and no schedule.")
+	}
+	isHandler := func(o config.Setting) bool { return o.Option.Section == config.SectionHandlers }
+	list := func(heading string, all []config.Setting, isListed func(config.Setting) bool) {
+		var lines []string
+		for _, o := range all {
+			if isListed(o) && !slices.Contains(lines, printable(o.Statement())) {
+				lines = append(lines, printable(o.Statement()))
+			}
+		}
+		if len(lines) > 0 {
+			fmt.Fprintf(w, "%s\n  %s\n", heading, strings.Join(lines, "\n  "))
+		}
+	}
+	list("These options are taken over:", s.carried, func(o config.Setting) bool { return !isHandler(o) })
+	list("These HANDLERS are taken over, and will run as root. Make sure that they do nothing to the old site; --data-only leaves them out:", s.carried, isHandler)
+	list("These options belong to the old nodes, and are left out:", s.setup.Settings, func(o config.Setting) bool { return !hasSetting(s.carried, o) && !isIncompleteHandler(o) })
+	p.showWhatIsOff(w)
+}
+
+func (p *plan) showWhatIsOff(w io.Writer) {
+	s, name := p.start, p.spec.Resource
+	if lacking := slices.DeleteFunc(slices.Clone(s.setup.Settings), func(o config.Setting) bool { return !isIncompleteHandler(o) }); len(lacking) > 0 {
+		fmt.Fprintf(w, "These HANDLERS ARE LEFT OUT, because a state holds no arguments that could be a password. Add them to the file on each node, "+
+			"with their arguments in the place of %s, and run 'urbdadm adjust %s':\n", shell.Blank, name)
+		for _, o := range lacking {
+			fmt.Fprintf(w, "  %s\n", printable(o.Statement()))
+		}
+	}
+	if stored := s.setup.Service; stored != nil && s.whyNotAService == "" && setup.IsIncomplete(stored.CheckCommand) {
+		fmt.Fprintf(w, "The service stays off, and its CHECK IS LEFT OUT, because a state holds no arguments that could be a password. "+
+			"'urbdadm service %s resume' starts it without a check. To start it with one, put the real text in the place of each %s:\n  %s\n",
+			name, shell.Blank, printable(service.CommandFor(stored, name)))
+	} else if stored != nil && s.whyNotAService == "" {
+		fmt.Fprintf(w, "The service stays off until 'urbdadm service %s resume'. To change it, start it with a command like its own:\n  %s\n", name, printable(service.CommandFor(stored, name)))
+	} else if stored != nil {
+		fmt.Fprintf(w, "The service is not set up here: %s.\nThis was its command:\n  %s\n", s.whyNotAService, printable(service.CommandFor(stored, name)))
+	}
+	if s.setup.Schedule != nil {
+		schedule := *s.setup.Schedule
+		schedule.Folder = s.Place.String()
+		fmt.Fprintf(w, "The repeated backup stays off. If the old site is gone, this goes on in its folder. Otherwise name a new one:\n  %s\n", printable(schedule.Command(name)))
+		if s.Place.Restic != "" {
+			fmt.Fprintln(w, "Add --password-file and --env-file to it, as you did here.")
+		}
+	}
+	if !slices.ContainsFunc(p.members, func(m *member) bool { return m.HasMessages }) {
+		fmt.Fprintln(w, "The messages stay off, because a state does not have their settings. 'urbdadm notify' sets them up.")
+	}
+}
+
+// printable spells out the characters with which a text from a backup could hide a part of itself on a terminal.
+func printable(text string) string {
+	var b strings.Builder
+	for _, r := range text {
+		if quoted := strconv.QuoteRune(r); strconv.IsPrint(r) {
+			b.WriteRune(r)
+		} else {
+			b.WriteString(quoted[1 : len(quoted)-1])
+		}
+	}
+	return b.String()
+}
+
+// checkState reads the whole state, so that no disk is overwritten for one that is damaged.
+func (p *plan) checkState() error {
+	s := p.start
+	if s == nil || !p.restores() {
+		return nil
+	}
+	defer s.Progress("", 0, 0)
+	if err := s.from.Check(context.Background(), func(done, total int64) { s.Progress("checking", done, total) }); err != nil {
+		return fmt.Errorf("%s: %w. Choose another state with --state", s.Place, err)
+	}
+	return nil
+}
+
+// finishStart restores the state into the resource, whose nodes are connected.
+func (p *plan) finishStart(std provision.Streams) error {
+	ctx, s, name := context.Background(), p.start, p.spec.Resource
+	to, err := p.chooseRestorer(std.Err)
+	switch {
+	case err != nil:
+		return err
+	case !p.restores() && len(to.Last().Volumes) > 0:
+		return errors.New("the resource was down, and its restore turns out to be unfinished. Repeat the command, which then plans to finish it")
+	case p.source() == nil && len(to.Last().Volumes) == 0: // Somebody may have finished the restore while the question waited.
+		fmt.Fprintf(std.Out, "\n%s is set up. 'urbdadm status %[1]s' shows its state.\n", name)
+		return nil
+	}
+	for _, m := range p.members {
+		if _, err := m.ask(protocol.Request{Step: protocol.StepRestore, Start: &protocol.RestoreRequest{NotesStart: true}}); err != nil {
+			return err
+		}
+		if s.setup.Service != nil && s.whyNotAService == "" {
+			if _, err := m.ask(protocol.Request{Step: protocol.StepService, Start: &protocol.RestoreRequest{Service: s.usableService()}}); err != nil {
+				return err
+			}
+		}
+	}
+	job := &restore.Job{Place: s.Place, Word: s.state.Name(), To: to, Name: name, IsChecked: true, Progress: s.Progress, Stderr: std.Err}
+	defer job.Close()
+	job.Node, _ = os.Hostname() // It only says where the folder is.
+	promotion := protocol.StepPrimary
+	if p.source() != nil {
+		promotion = protocol.StepPromote
+	}
+	// The restore counts as begun before the empty disks count as data.
+	if err = job.Choose(ctx); err == nil {
+		err = job.Announce(ctx)
+	}
+	if err == nil {
+		_, err = to.member.ask(protocol.Request{Step: promotion, Zeroes: p.skipsResync()})
+	}
+	if err == nil {
+		err = job.Open(ctx)
+	}
+	if err == nil {
+		err = job.Write(ctx)
+	}
+	if s.Progress("", 0, 0); err != nil {
+		return err
+	}
+	fmt.Fprintf(std.Out, "\n%s is set up, and has %s. %s is Primary.\n", name, job.What(), to.member.Name)
+	p.showCopies(std.Out)
+	p.showWhatIsOff(std.Out)
+	return nil
+}
+
+// chooseRestorer returns the node that writes the state: the Primary, or else one that can become it.
+func (p *plan) chooseRestorer(stderr io.Writer) (best *restorer, _ error) {
+	bestRank := -1
+	for _, m := range p.members {
+		r, err := m.ask(protocol.Request{Step: protocol.StepRestore, Start: &protocol.RestoreRequest{}})
+		if err != nil {
+			return nil, err
+		}
+		rank := 0
+		for _, speaksForIt := range []bool{r.Start.IsPrimary, m == p.source(), r.Start.HasGoodDisks, m.isLocal} {
+			if rank *= 2; speaksForIt {
+				rank++
+			}
+		}
+		if rank > bestRank {
+			best, bestRank = &restorer{member: m}, rank
+			best.Destination = &farResource{member: m, last: r.Start.Last}
+		}
+	}
+	if !best.member.isLocal {
+		return best, nil
+	}
+	var err error
+	best.Destination, err = restore.FindResource(p.spec.Resource, stderr)
+	return best, err
+}
+
+// A restorer is the resource on one of its nodes.
+type restorer struct {
+	restore.Destination
+	member *member
+}

@@ -1,0 +1,177 @@
+package create
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/urbd/urbd/internal/provision"
+	"github.com/urbd/urbd/internal/provision/protocol"
+	"github.com/urbd/urbd/replication/md"
+)
+
+// checkDisks returns every reason for which the plan would lose data or fail.
+func (p *plan) checkDisks() error {
+	var all []error
+	for _, m := range p.members {
+		if m.Disk == nil || p.inUse(m) {
+			continue
+		}
+		if err := cmp.Or(p.checkFree(m), p.checkContent(m), p.checkRoom(m), p.checkSector(m)); err != nil {
+			all = append(all, fmt.Errorf("%s: %w", m.node.Host, err))
+		}
+	}
+	for _, part := range p.further {
+		all = append(all, part.checkDisks())
+	}
+	return errors.Join(all...)
+}
+
+// checkFree refuses disks that belong to somebody else.
+func (p *plan) checkFree(m *member) error {
+	for _, d := range []struct {
+		path  string
+		facts *protocol.DiskFacts
+	}{{m.node.Disk, m.Disk}, {m.node.MetaDisk, m.MetaDisk}} {
+		switch {
+		case d.facts == nil || p.prepared(m):
+		case d.facts.Busy:
+			return protocol.InUseError(d.path)
+		case d.facts.HasMeta:
+			return fmt.Errorf("%s has the meta data of another resource of urbd or DRBD. Bring that resource up with its own configuration.\n"+
+				"If it is not needed any more, erase the meta data: urbdmeta - v09 %[1]s internal wipe-md (flex-external in place of internal on a meta disk)", d.path)
+		}
+	}
+	return nil
+}
+
+// checkContent refuses to destroy data unless the command line says whose data shall stay.
+func (p *plan) checkContent(m *member) error {
+	n, keeper := m.node, p.spec.KeptNode()
+	switch {
+	case m.MetaDisk != nil && m.MetaDisk.Content != "" && !n.Overwrite && !p.prepared(m):
+		return fmt.Errorf("the meta disk %s holds %s. Choose another one, or give these data up with --overwrite %s", n.MetaDisk, m.MetaDisk.Content, n.Name())
+	case n.Keep && slices.ContainsFunc(p.members, p.inUse):
+		return fmt.Errorf("the data on %s cannot stay, because %s has data already, which this disk would get. Make another resource for them", n.Disk, p.spec.Resource)
+	case n.Keep && m.Disk.Content == "" && slices.ContainsFunc(p.members, func(o *member) bool { return o.Disk != nil && o.Disk.Content != "" && !o.node.Overwrite }):
+		return fmt.Errorf("%s looks empty, but --keep-data names this node. Check the names of node and disk", n.Disk)
+	case m.Disk.Content != "" && p.start != nil && !n.Overwrite:
+		return fmt.Errorf("%s holds %s. To destroy them, add --overwrite %s", n.Disk, m.Disk.Content, n.Name())
+	case m.Disk.Content != "" && keeper == nil && !n.Overwrite:
+		return fmt.Errorf("%s holds %s.\nTo replicate these data to the other nodes, add --keep-data %s. To destroy them, add --overwrite %[3]s", n.Disk, m.Disk.Content, n.Name())
+	}
+	return nil
+}
+
+// checkRoom refuses meta data that would overwrite data which shall stay, and disks that are
+// too small for those data.
+func (p *plan) checkRoom(m *member) error {
+	n, slots := m.node, p.spec.Slots()
+	metaSize := provision.MetaDiskSize(m.Disk.Size, slots)
+	if m.MetaDisk != nil && m.MetaDisk.Size < metaSize {
+		return fmt.Errorf("the meta disk %s has %d KiB, and needs %d KiB for %s. Make it larger, or choose another one", n.MetaDisk, m.MetaDisk.Size>>10, metaSize>>10, n.Disk)
+	}
+	usable := p.usable(m)
+	if usable == 0 {
+		return fmt.Errorf("%s has only %d KiB, which leaves no room for data beside the meta data. Make it larger, or choose another disk", n.Disk, m.Disk.Size>>10)
+	}
+	if p.start != nil {
+		return p.checkStoredRoom(m)
+	}
+	at := slices.IndexFunc(p.members, func(o *member) bool { return o.node.Keep })
+	if at < 0 {
+		return nil
+	}
+	keeper, need := p.members[at], p.keptBytes()
+	if usable >= need {
+		return nil
+	}
+	external := fmt.Sprintf("put the meta data on another device of at least %d KiB with --meta-disk %s:/dev/DEVICE", metaSize>>10, n.Name())
+	switch missing := p.growthFor(m, need) >> 10; {
+	case m != keeper && m.MetaDisk == nil && m.Disk.Size >= need:
+		return fmt.Errorf("%s is too small for the data of %s and the meta data: %d KiB are missing. Make it larger, or %s", n.Disk, keeper.Name, missing, external)
+	case m != keeper || m.MetaDisk != nil:
+		return fmt.Errorf("%s is too small for the data of %s: %d KiB are missing. Make it larger, or choose another disk", n.Disk, keeper.Name, missing)
+	case m.Disk.ContentSize == 0:
+		return fmt.Errorf("%s holds %s that may reach to its end, where the meta data would overwrite %d KiB. To keep them, %s", n.Disk, m.Disk.Content, (need-usable)>>10, external)
+	default:
+		return fmt.Errorf("the meta data would overwrite the end of the %s on %s: %d KiB are missing.\nMake the disk that much larger, or shrink the data to %d KiB, or %s",
+			m.Disk.Content, n.Disk, missing, usable>>10, external)
+	}
+}
+
+// keptBytes returns how much of its disk the data take that shall stay, or 0 if none shall.
+func (p *plan) keptBytes() uint64 {
+	at := slices.IndexFunc(p.members, func(o *member) bool { return o.node.Keep })
+	if at < 0 || p.members[at].Disk.Content == "" {
+		return 0
+	}
+	keeper := p.members[at]
+	need := cmp.Or(keeper.Disk.ContentSize, keeper.Disk.Size)
+	if p.inUse(keeper) {
+		need = min(need, p.usable(keeper))
+	}
+	return need
+}
+
+// checkSector refuses a disk whose sectors are too large for the data that shall stay. The volume gets the largest sector
+// of all its disks. Data that do not say what they need, such as a partition table, need the sectors that they have now.
+func (p *plan) checkSector(m *member) error {
+	at := slices.IndexFunc(p.members, func(o *member) bool { return o.node.Keep })
+	if at < 0 {
+		return nil
+	}
+	keeper := p.members[at]
+	most := max(keeper.Disk.Sector, keeper.Disk.ContentSector)
+	if m.Disk.Sector <= most {
+		return nil
+	}
+	return fmt.Errorf("%s has sectors of %d bytes, and the volume would get them too. But the %s on %s are made for sectors of at most %d bytes, and could not be used any more.\n"+
+		"Choose a disk with such sectors ('lsblk -o NAME,LOG-SEC' shows them), or make an empty volume and copy the files to it", m.node.Disk, m.Disk.Sector, keeper.Disk.Content, keeper.Name, most)
+}
+
+// usable returns the bytes that the disk of m has for data.
+func (p *plan) usable(m *member) uint64 { return p.usableAt(m, m.Disk.Size) }
+
+// offer returns how much of that the checksums leave to the volume.
+func (p *plan) offer(m *member) uint64 {
+	return cmp.Or(p.sumsOf(m).DataCapacity(p.shapeAt(m.Disk.Size)), p.usable(m))
+}
+
+func (p *plan) usableAt(m *member, size uint64) uint64 {
+	if m.MetaDisk != nil {
+		return size
+	}
+	return protocol.DataCapacity(p.shapeAt(size))
+}
+
+// shapeAt returns the shape of internal meta data on a disk of size bytes.
+func (p *plan) shapeAt(size uint64) md.Shape {
+	return protocol.FitShape(md.DefaultShape(md.Internal, size, p.spec.Slots()), uint64(p.stored.Size))
+}
+
+// growthFor returns by how many bytes the disk of m has to grow to hold need bytes of data.
+// A larger disk has a larger bitmap, too.
+func (p *plan) growthFor(m *member, need uint64) (growth uint64) {
+	for range 64 { // Each round leaves a thousandth; the limit is for sizes that no layout has.
+		usable := p.usableAt(m, m.Disk.Size+growth)
+		if usable >= need {
+			break
+		}
+		growth += (need - usable + md.BlockSize - 1) &^ (md.BlockSize - 1)
+	}
+	return growth
+}
+
+// volumeSize returns the bytes that the smallest disk has for data.
+func (p *plan) volumeSize() uint64 {
+	size := uint64(math.MaxUint64)
+	for _, m := range p.members {
+		if m.Disk != nil {
+			size = min(size, p.offer(m))
+		}
+	}
+	return size
+}

@@ -1,0 +1,88 @@
+package create
+
+import (
+	"context"
+	"slices"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/backup/model"
+	"github.com/urbd/urbd/internal/backup/restore"
+	"github.com/urbd/urbd/internal/provision/protocol"
+)
+
+// This file has both sides of the steps that a new start adds. The blocks of the state go through the agent's session if
+// the command is not typed on a node with a disk, so the nodes need no way to the folder.
+
+// farResource is a restore.Destination behind an agent.
+type farResource struct {
+	member *member
+	last   control.Restore
+}
+
+func (r *farResource) ask(q protocol.RestoreRequest) error {
+	reply, err := r.member.ask(protocol.Request{Step: protocol.StepRestore, Start: &q})
+	if err == nil {
+		r.last = reply.Start.Last
+	}
+	return err
+}
+
+func (r *farResource) Last() control.Restore { return r.last }
+
+func (r *farResource) IsInPlace() bool { return true }
+
+func (r *farResource) Remember(_ context.Context, next control.Restore) error {
+	return r.ask(protocol.RestoreRequest{Remember: &next})
+}
+
+func (r *farResource) Open(_ context.Context, volumes []model.Volume) (targets []restore.Target, _ error) {
+	if err := r.ask(protocol.RestoreRequest{Open: volumes}); err != nil {
+		return nil, err
+	}
+	for i := range volumes {
+		targets = append(targets, &farTarget{to: r, next: protocol.WriteRequest{Target: i}})
+	}
+	return targets, nil
+}
+
+// bytesPerRequest is large enough for the round trips not to count.
+const bytesPerRequest = 4 << 20
+
+// farTarget gathers pieces into requests.
+type farTarget struct {
+	to    *farResource
+	next  protocol.WriteRequest
+	bytes int64
+}
+
+func (t *farTarget) add(p protocol.Piece) error {
+	t.next.Pieces = append(t.next.Pieces, p)
+	if t.bytes += int64(len(p.Data)) + p.Zeroes; t.bytes < bytesPerRequest {
+		return nil
+	}
+	return t.send()
+}
+
+func (t *farTarget) send() error {
+	q := t.next
+	t.next, t.bytes = protocol.WriteRequest{Target: q.Target}, 0
+	return t.to.ask(protocol.RestoreRequest{Write: &q})
+}
+
+func (t *farTarget) Write(data []byte, offset int64) error {
+	return t.add(protocol.Piece{Offset: offset, Data: slices.Clone(data)})
+}
+
+func (t *farTarget) Zero(offset, length int64) error {
+	return t.add(protocol.Piece{Offset: offset, Zeroes: length})
+}
+
+func (t *farTarget) Finish() error {
+	t.next.Finishes = true
+	return t.send()
+}
+
+func (t *farTarget) Close() error {
+	t.next = protocol.WriteRequest{Target: t.next.Target, Closes: true}
+	return t.send()
+}

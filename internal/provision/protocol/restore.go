@@ -1,0 +1,47 @@
+package protocol
+
+import (
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/backup/model"
+	"github.com/urbd/urbd/internal/service/servicefile"
+)
+
+const (
+	StepService Step = "service" // writes the file of a service, which is stopped
+	StepPrimary Step = "primary" // promotes a node of a resource that has data
+	StepRestore Step = "restore" // does what a restore.Destination is asked for, or just looks
+	StepEnlarge Step = "room"    // gives the volumes more of their disks
+)
+
+type RestoreRequest struct {
+	IsTrial bool                 `json:"IsTrial"` // StepService, StepEnlarge: nothing is changed.
+	Service *servicefile.Service `json:"Service,omitempty"`
+	Needs   map[int]uint64       `json:"Needs,omitempty"` // StepEnlarge: the bytes of each volume
+
+	// StepRestore has at most one of these.
+	Remember   *control.Restore `json:"Remember,omitempty"`
+	Open       []model.Volume   `json:"Open,omitempty"`
+	Write      *WriteRequest    `json:"Write,omitempty"`
+	NotesStart bool             `json:"NotesStart,omitzero"` // The node notes that it has neither a backup nor messages yet.
+}
+
+type WriteRequest struct {
+	Target   int     `json:"Target"` // an index into Open
+	Pieces   []Piece `json:"Pieces"`
+	Finishes bool    `json:"Finishes"`
+	Closes   bool    `json:"Closes"`
+}
+
+// A Piece has either data or zeroes.
+type Piece struct {
+	Offset int64  `json:"Offset"`
+	Data   []byte `json:"Data,omitempty"`
+	Zeroes int64  `json:"Zeroes,omitempty"`
+}
+
+type RestoreReply struct {
+	IsPrimary    bool            `json:"IsPrimary"`
+	HasGoodDisks bool            `json:"HasGoodDisks"`
+	Last         control.Restore `json:"Last"`
+	Notes        []string        `json:"Notes"` // StepEnlarge: a sentence for each disk that is changed
+}
