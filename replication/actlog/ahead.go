@@ -2,8 +2,8 @@ package actlog
 
 import "github.com/urbd/urbd/replication/unit"
 
-// RegionExtents is the size of the aligned regions that MarkAhead fills: 256 MiB, which is what one
-// transaction can bring into the log.
+// RegionExtents is the size of the aligned regions that MarkAhead fills. One transaction can add a whole region of 256
+// MiB to the log.
 const RegionExtents = MaxUpdates
 
 // MarkAhead adds the neighbours of the pending extents to the next transaction, as far as that has

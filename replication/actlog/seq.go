@@ -2,18 +2,18 @@ package actlog
 
 import "encoding/binary"
 
-// This file has the tally, which urbd keeps in the bytes of each block that DRBD reserves. DRBD writes zeroes
-// there, and ignores what it reads.
+// This file has the sequence number of the activity log. urbd stores it in bytes of each block that DRBD reserves. DRBD
+// writes zeroes there, and ignores what it reads.
 
-// Tally grows with each transaction that a disk stores. Unlike the number of a transaction, it lasts when the
-// ring is made anew, so it never goes down unless the disk is set back to an older image. The zero value says
-// that nobody has counted.
+// Seq is the sequence number of a disk's activity log, which grows with each transaction. Unlike DRBD's transaction
+// number, it survives when the ring is initialised. So it only decreases if the disk is rolled back to an older image,
+// which lets peers detect the rollback. The zero value means that the disk has no sequence number.
 type Tally struct {
-	Disk  uint64 `json:"Disk"` // A random number that was drawn when the counting began.
+	Disk  uint64 `json:"Disk"` // A random ID of the disk, chosen when the counting began.
 	Count uint64 `json:"Count"`
 }
 
-// IsBehind reports whether both tallies are of the same disk, and t is the earlier one.
+// IsBehind reports whether t and o belong to the same disk, and t is the lower one.
 func (t Tally) IsBehind(o Tally) bool { return t.Disk == o.Disk && t.Count < o.Count }
 
 func (t Tally) put(block []byte) {
@@ -25,9 +25,9 @@ func tallyOf(block []byte) Tally {
 	return Tally{binary.BigEndian.Uint64(block[offTally:]), binary.BigEndian.Uint64(block[offTally+8:])}
 }
 
-// EncodeInitialised writes a block without a transaction to dst, which must hold BlockSize bytes. The block keeps the
-// tally t. After a replay, the ring is filled with such blocks before it is used again. Transaction numbers restart at
-// 0, so an old transaction with a higher number would otherwise look like the newest.
+// EncodeInitialised writes a block without a transaction, but with the sequence number t, to dst. dst must hold
+// BlockSize bytes. After a replay, the ring is filled with such blocks before it is used again. Transaction numbers
+// restart at 0, so an old transaction with a higher number would otherwise look like the newest.
 func (t Tally) EncodeInitialised(dst []byte) {
 	dst = dst[:BlockSize]
 	clear(dst)
@@ -40,8 +40,8 @@ func (t Tally) EncodeInitialised(dst []byte) {
 // SetTally sets the tally that Prepare writes into transactions.
 func (l *Log) SetTally(t Tally) { l.tally = t }
 
-// ReadTally returns the highest tally in blocks, which are those of an activity log area. Blocks that name different
-// disks give no tally.
+// ReadSeq returns the highest sequence number in the blocks of an activity log area. It returns the zero Seq if the
+// blocks name different disks.
 func ReadTally(blocks []byte) (highest Tally) {
 	for ; len(blocks) >= BlockSize; blocks = blocks[BlockSize:] {
 		switch t := tallyOf(blocks); {

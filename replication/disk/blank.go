@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// This file zeroes a whole device before it gets meta data, or the new room of one that has grown. Everything here blocks.
-// Like Clear, it leaves a thin device thin and a full device full.
+// This file zeroes a whole device before it gets meta data, or the new space of a device that has grown. All functions
+// here block. Like Clear, they keep a thin device thin and a fully allocated device allocated.
 
 // A Blanker makes a range of a device read as zeroes, one piece after the other.
 type Blanker struct {
@@ -22,7 +22,7 @@ type Blanker struct {
 	at, end   uint64
 	piece     uint64
 	known     provisioning
-	keepsRoom bool // Only writes may zero the file; see File.keepRoom.
+	keepsRoom bool // Only writes may zero the file; see File.keepAllocated.
 	isPrompt  bool
 }
 
@@ -33,15 +33,16 @@ type blanked interface {
 }
 
 const (
-	// The first piece is small. Pieces grow while the device is quick, so that one which unmaps needs few requests. They stay
-	// short, because a detach waits for the last one.
+	// The first piece is small. Pieces grow while the device is quick, so that a device which unmaps needs few
+	// requests. Each piece stays short in time, because a detach waits for the current piece.
 	leastPiece    = 16 << 20
 	quickPiece    = 100 * time.Millisecond
 	slowPiece     = 500 * time.Millisecond
 	blankingChunk = 1 << 20
 )
 
-// NewBlanker examines a device or a file, of which the bytes from from up to end are to be zeroed. It changes nothing.
+// NewBlanker prepares to zero the bytes [from, end) of a device or a file. It only examines the device, and changes
+// nothing.
 func NewBlanker(f *os.File, from, end uint64) *Blanker {
 	return newBlanker(f, int(f.Fd()), f.Name(), from, end)
 }
@@ -55,7 +56,7 @@ func (f *File) Blanker(from, end uint64) *Blanker {
 
 func newBlanker(f blanked, fd int, name string, from, end uint64) *Blanker {
 	b := &Blanker{f: f, fd: fd, name: name, at: from, end: end, piece: leastPiece, known: provisioningOf(fd)}
-	b.known.isThin = b.known.isThin && from == 0 // Only of a whole volume does the kernel say that nothing is mapped.
+	b.known.isThin = b.known.isThin && from == 0 // The kernel reports that nothing is mapped only for a whole volume.
 	var st unix.Stat_t
 	if unix.Fstat(fd, &st) != nil {
 		return b

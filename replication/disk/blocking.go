@@ -12,13 +12,12 @@ import (
 	"github.com/urbd/urbd/ublk/uring"
 )
 
-// What is here blocks: it is for attach and detach, from ordinary goroutines.
-// Memory, offset and length need no alignment: all goes through a bounce
-// buffer, a chunk at a time.
+// This file has the blocking I/O that ordinary goroutines use during an attach and a detach. Memory, offset and length
+// need no alignment, because all data pass through a bounce buffer, one chunk at a time.
 
 const bounceSize = 1 << 20
 
-// ReadAt is io.ReaderAt.
+// ReadAt implements io.ReaderAt.
 func (f *File) ReadAt(p []byte, off int64) (int, error) {
 	done := 0
 	err := f.chunks(p, off, func(b, p []byte, at, skip int64) error {
@@ -34,11 +33,11 @@ func (f *File) ReadAt(p []byte, off int64) (int, error) {
 	return done, f.failed("read", off+int64(done), err)
 }
 
-// WriteAt is io.WriterAt. The data are durable after Sync.
+// WriteAt implements io.WriterAt. The data are durable after Sync.
 func (f *File) WriteAt(p []byte, off int64) (int, error) {
 	done := 0
 	err := f.chunks(p, off, func(b, p []byte, at, skip int64) error {
-		if len(b) != len(p) { // not whole blocks: keep what stands around
+		if len(b) != len(p) { // The write covers partial blocks, so read the surrounding bytes first.
 			if n, err := f.pread(b, at); err != nil || n < len(b) {
 				return errors.Join(err, io.ErrUnexpectedEOF)
 			}
@@ -70,8 +69,8 @@ func (f *File) Sync() error {
 	}
 }
 
-// chunks calls do for each chunk of p: b is aligned memory for the blocks from
-// at that hold p[:len] from b[skip] on.
+// chunks splits p into chunks and calls do for each. do gets the chunk as p, and aligned memory b for the blocks from
+// the offset at. The chunk belongs at b[skip:].
 func (f *File) chunks(p []byte, off int64, do func(b, p []byte, at, skip int64) error) error {
 	if len(p) == 0 {
 		return nil
@@ -87,7 +86,7 @@ func (f *File) chunks(p []byte, off int64, do func(b, p []byte, at, skip int64) 
 		skip := off - at
 		n := min(int64(len(p)), size-skip)
 		whole := (skip + n + block - 1) &^ (block - 1)
-		if whole > size { // the last block does not fit any more
+		if whole > size { // The last block does not fit into the buffer.
 			whole, n = size&^(block-1), size&^(block-1)-skip
 		}
 		err = do(mem[:whole], p[:n], at, skip)
@@ -122,7 +121,7 @@ func bounceBuffer(size int) (mem []byte, release func() error, err error) {
 	return m.Bytes(), m.Close, nil
 }
 
-// pread fills b, or as much as there is.
+// pread fills b, or reads up to the end of the file.
 func (f *File) pread(b []byte, off int64) (int, error) {
 	done := 0
 	for done < len(b) {

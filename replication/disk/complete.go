@@ -8,7 +8,7 @@ import (
 	"github.com/urbd/urbd/ublk/uring"
 )
 
-// Complete is uring.Handler: a part came back.
+// Complete implements uring.Handler. It handles the completion of one part of an operation.
 func (d *Device) Complete(t uring.Token, res int32, _ uint32) {
 	l := &d.lanes[t.Index()]
 	if l.op == nil || l.gen != t.Gen() {
@@ -21,7 +21,7 @@ func (d *Device) Complete(t uring.Token, res int32, _ uint32) {
 	o.lanes--
 	d.putLane(l)
 	if o.lanes == 0 && !o.left() {
-		if d.waiting.head == o { // it failed before all of it was issued
+		if d.waiting.head == o { // The operation has failed before all its parts were issued.
 			d.waiting.pop()
 		}
 		if o.isListed {
@@ -35,7 +35,7 @@ func (d *Device) Complete(t uring.Token, res int32, _ uint32) {
 	d.pump()
 }
 
-// tellProgress follows a part of an operation that may take many seconds as a whole. A survey is no proof of progress,
+// reportProgress tells the Watcher that a part of a long operation has completed. A survey does not count as progress,
 // because it need not touch the disk.
 func (d *Device) tellProgress(o *op) {
 	if o.errno != 0 || o.code == opWrite || o.code == opSurvey || o.code == opNop {
@@ -46,7 +46,8 @@ func (d *Device) tellProgress(o *op) {
 	}
 }
 
-// again tells whether the part is not through: then it was submitted again.
+// resubmit handles the result of a part. If the part is unfinished or can be retried, resubmit submits it again and
+// returns true.
 func (d *Device) again(l *lane, res int32) bool {
 	o := l.op
 	switch {
@@ -62,7 +63,7 @@ func (d *Device) again(l *lane, res int32) bool {
 		}
 		return d.zeroNextPart(l)
 	case res == 0 && l.n > 0:
-		o.fail(int32(unix.EIO)) // the device is shorter than it was
+		o.fail(int32(unix.EIO)) // The device has shrunk.
 		return false
 	case uint64(res) >= l.n:
 		return false
@@ -73,13 +74,13 @@ func (d *Device) again(l *lane, res int32) bool {
 	return true
 }
 
-// failed tries once more what the kernel was only too busy for, and another way
-// where this one does not exist.
+// handleFailure handles a part that has failed, and reports whether it has resubmitted the part. It retries after
+// transient errors, and falls back to another method if the device does not support this one.
 func (d *Device) failed(l *lane, errno unix.Errno) bool {
 	o := l.op
 	switch errno {
 	case unix.EAGAIN, unix.EINTR, unix.ECANCELED:
-		// We cancel no part. The kernel does, if it has failed to start a worker thread a few times in a row.
+		// We never cancel a part. The kernel does so if it has failed to start a worker thread several times in a row.
 		if l.tries++; l.tries < maxTries {
 			d.stats.Again++
 			d.send(l)
@@ -126,13 +127,14 @@ func isMediumError(errno unix.Errno) bool {
 	return errno == unix.EIO || errno == unix.ENODATA || errno == unix.EILSEQ || errno == unix.EBADMSG || errno == unix.ETIMEDOUT
 }
 
-// otherWay changes how o discards or zeroes: for the file that way is closed from now on.
+// fallBack disables the method by which o has tried to discard or zero, for the whole file. It reports whether o can
+// use another method.
 func (d *Device) otherWay(o *op) bool {
 	if o.code == opDiscard {
-		o.file.noTrimCmd.Store(true) // Other discards that were under way may have found that out already.
+		o.file.noTrimCmd.Store(true) // Concurrent discards may have set the flag already.
 		return !o.byIoctl
 	}
-	if o.code != opPunch && o.code != opZeroRange || o.stage == punching { // The other ways to zero take room.
+	if o.code != opPunch && o.code != opZeroRange || o.stage == punching { // The other methods of zeroing allocate space.
 		return false
 	}
 	d.closeWay(o)
@@ -148,8 +150,8 @@ func (d *Device) closeWay(o *op) {
 	}
 }
 
-// possible moves a zeroing operation to the first way that is open: punch a
-// hole, zero the range, write zeroes.
+// chooseZeroMethod moves a zeroing operation to the first method that is not disabled. The methods are punching a hole,
+// zeroing the range, and writing zeroes.
 func (d *Device) possible(o *op) *op {
 	if o.code == opPunch && o.file.noPunch.Load() {
 		o.code = opZeroRange
@@ -160,7 +162,7 @@ func (d *Device) possible(o *op) *op {
 	return o
 }
 
-// ended goes on to the next phase of o, or reports it.
+// ended starts the next phase of o, or reports o as done.
 func (d *Device) ended(o *op) {
 	switch {
 	case o.phase == mainPart && o.stage != noStage && d.nextStage(o):
@@ -190,12 +192,12 @@ func (d *Device) ended(o *op) {
 	d.events.DiskDone(id, errno)
 }
 
-// needsPostflush: a discard or a zeroing by fallocate has no FUA of its own.
+// needsPostflush reports whether o must end with a flush, because a discard and fallocate have no FUA.
 func (o *op) needsPostflush() bool {
 	return o.writesThrough() && (o.stage != noStage || o.code == opPunch || o.code == opZeroRange)
 }
 
-// fail keeps the first error.
+// fail records errno, unless o has failed already.
 func (o *op) fail(errno int32) {
 	if o.errno == 0 {
 		o.errno = errno

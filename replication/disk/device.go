@@ -7,15 +7,15 @@ import (
 	"github.com/urbd/urbd/ublk/uring"
 )
 
-// Events is who submits to a Device.
+// Events receives the completions of a Device.
 type Events interface {
-	// DiskDone says that operation id ended. errno: 0 or positive, the first
-	// error of all parts. It is called from the ring's Dispatch alone, never
-	// from within a submitting method.
+	// DiskDone reports that the operation id has ended. errno is 0, or the positive errno of the first part that
+	// failed. DiskDone is called only from the ring's Dispatch, never from within a submitting method.
 	DiskDone(id uint64, errno int32)
 }
 
-// Watcher is an Events that wants to tell a slow disk from a dead one. It is called like DiskDone, and before it.
+// Watcher is an optional extension of Events, for a caller that has to distinguish a slow disk from a dead one. Its
+// methods are called like DiskDone, and before it.
 type Watcher interface {
 	// DiskProgress says that an operation of several parts or stages, other than a write, has done one of them.
 	DiskProgress(id uint64)
@@ -23,21 +23,21 @@ type Watcher interface {
 	ReadFailed(id uint64, off, n uint64)
 }
 
-// Options of a Device.
+// Options configure a Device.
 type Options struct {
-	Lanes int // operations in the kernel at a time; 0: what the device takes, at most 256
+	Lanes int // The most parts in the kernel at a time. 0 means the device's queue depth, up to 256.
 }
 
-// Stats of a Device count since it was made.
+// Stats are the counters of a Device.
 type Stats struct {
-	Parts  uint64 // submissions for them
-	Again  uint64 // submissions the kernel wanted to see again
-	Errors uint64 // operations that failed
+	Parts  uint64 // Parts that were submitted to the kernel.
+	Again  uint64 // Parts that were resubmitted after a transient error.
+	Errors uint64 // Operations that failed.
 }
 
-// Device is the backing device of a volume and its meta data as a handler on
-// an engine's ring. All methods are for the ring's thread. Memory given to it
-// must be off the Go heap, page aligned, and stay as it is until DiskDone.
+// Device does asynchronous I/O on a volume's data and meta data, as a handler on an engine's ring. Only the ring's
+// thread may call its methods. Memory that is passed to it must be off the Go heap and page aligned, and must stay
+// unchanged until DiskDone.
 type Device struct {
 	ring   *uring.Ring
 	kind   uring.Kind
@@ -50,12 +50,12 @@ type Device struct {
 	lanes   []lane
 	free    *lane
 	zeros   []byte
-	trim    func(s *uring.SQE, fd int, off, n uint64) // fills in a discard
-	scratch *uring.Mem                                // to look at what was discarded; nil until it is needed
-	looker  *op                                       // has it
-	lookers fifo                                      // wait for it
+	trim    func(s *uring.SQE, fd int, off, n uint64) // Fills in the submission of a discard.
+	scratch *uring.Mem                                // The buffer for reading back discarded ranges. It is nil until it is needed.
+	looker  *op                                       // The operation that uses scratch.
+	lookers fifo                                      // The operations that wait for scratch.
 	surveys surveys
-	busy    int // operations not yet reported
+	busy    int // How many operations have not been reported yet.
 	closed  bool
 	stats   Stats
 
@@ -72,22 +72,22 @@ type Device struct {
 	flushes []*op // With direct I/O: the flushes of the data device that are under way, oldest first.
 }
 
-// lane is a part of an operation in the kernel.
+// A lane is a slot for one part of an operation that is in the kernel.
 type lane struct {
 	next  *lane
 	op    *op
 	index uint32
 	gen   uint16
 	tries uint8
-	call  *blockingCall // what a goroutine does for it
-	off   uint64        // from the start of the operation
-	n     uint64        // bytes to go
+	call  *blockingCall // The system call that a goroutine makes for the part, or nil.
+	off   uint64        // The offset from the start of the operation.
+	n     uint64        // The bytes that are left.
 }
 
 const maxLanes = 256
 
-// New attaches data and its meta data (the same File where they are internal)
-// to the ring. Neither is closed by the Device.
+// New attaches a data device and its meta-data device to the ring. With internal meta data, both are the same File. The
+// Device closes neither.
 func New(r *uring.Ring, ev Events, data, meta *File, o Options) (*Device, error) {
 	zeros, err := zeroPages()
 	if err != nil {
@@ -126,7 +126,7 @@ func (d *Device) Write(id uint64, off uint64, mem []byte, fua bool) {
 	d.submit(o)
 }
 
-// Flush makes durable whatever was reported written on the data device.
+// Flush makes all completed writes to the data device durable.
 func (d *Device) Flush(id uint64) {
 	d.flush(id, d.data)
 }
@@ -148,9 +148,8 @@ func (d *Device) WriteZeroes(id uint64, off, n uint64, mayUnmap, fua bool) {
 	d.pump()
 }
 
-// WriteMeta writes mem at byte off of the meta-data device; nil is only a
-// flush. Durable: everything that was reported written there before, and mem,
-// is stable when it is done (REQ_PREFLUSH | REQ_FUA).
+// WriteMeta writes mem at byte off of the meta-data device. If mem is nil, it only flushes. With durable, mem and all
+// completed writes to that device are stable when the operation is done (REQ_PREFLUSH | REQ_FUA).
 func (d *Device) WriteMeta(id uint64, off uint64, mem []byte, durable bool) {
 	if mem == nil {
 		d.flush(id, d.meta)
@@ -172,7 +171,7 @@ func (d *Device) WriteMetaFUA(id uint64, off uint64, mem []byte) {
 	d.submit(o)
 }
 
-// flush of a device without a volatile cache has nothing to do.
+// flush flushes f. On a device without a volatile cache it is a no-op.
 func (d *Device) flush(id uint64, f *File) {
 	o := d.start(id, f, opFlush, 0, 0)
 	if !f.limits.VolatileCache {

@@ -31,10 +31,10 @@ import (
 // In a thin pool that does not zero new chunks, the zeroes last only until the next write
 // to their chunk. We accept that, as DRBD does, because written zeroes would fill the pool.
 
-// scratchSize is how much of what was discarded is looked at in one go.
+// scratchSize is how many bytes of a discarded range are read back at a time.
 const scratchSize = 256 << 10
 
-// stage is where a discard stands; its operation does one after the other.
+// stage is the current step of a discard, a FindHole or a Clear.
 type stage uint8
 
 const (
@@ -54,10 +54,10 @@ const (
 // span is a range of bytes.
 type span struct{ from, end uint64 }
 
-// granules returns the whole granules in a range; none: from is end.
+// granules returns the part of s that consists of whole discard granules. It may be empty.
 func (l *Limits) granules(s span) span {
 	size := uint64(max(l.DiscardGranularity, l.LogicalBlock, sectorSize))
-	past := func(at uint64) uint64 { return (at + size - uint64(l.DiscardAlignment)%size) % size } // the last boundary
+	past := func(at uint64) uint64 { return (at + size - uint64(l.DiscardAlignment)%size) % size } // The distance from the previous boundary.
 	first, end := s.from, s.end
 	if n := past(first); n > 0 {
 		first += size - n
@@ -68,17 +68,17 @@ func (l *Limits) granules(s span) span {
 	return span{}
 }
 
-// discarded is how far a discard has come.
+// discarded is the progress of a discard.
 type discarded struct {
 	all    span   // The whole range.
-	given  span   // The granules that have been given back. It is empty if none has.
+	given  span   // The granules that have been deallocated. It may be empty.
 	isZero bool   // Those granules are zeroes for certain, and need not be read.
 	part   span   // The part that was read or zeroed last. All before it is done.
 	dirty  uint64 // A bit for each block of that part over which zeroes have yet to be written.
 }
 
-// Discard makes n bytes from off of the data device read as zero, and gives their
-// space back where the device can. It takes no space that the range did not have.
+// Discard makes n bytes from off of the data device read as zero, and deallocates them where the device can. It never
+// allocates space.
 func (d *Device) Discard(id uint64, off, n uint64, fua bool) {
 	o := d.start(id, d.data, opDiscard, off, n)
 	o.fua = fua
@@ -92,7 +92,7 @@ func (d *Device) Discard(id uint64, off, n uint64, fua bool) {
 	d.pump()
 }
 
-// giveBack begins the first step of a discard, or the second if the device has no way to do the first.
+// deallocate begins the first step of a discard, or the second step if the device cannot deallocate.
 func (d *Device) giveBack(o *op) {
 	f := o.file
 	if o.given = o.all; f.block {
@@ -153,8 +153,8 @@ func (d *Device) nextStage(o *op) bool {
 
 func (s span) has(at uint64) bool { return s.from <= at && at < s.end }
 
-// distrust follows a discard that has failed, or has left something other than zeroes. The device will do so again, and
-// gets no more discards. The exception is a device that is known to be thin: a pool may be read-only for a while.
+// distrust disables discards on a device whose discard has failed or has left other data than zeroes, because it would
+// do so again. A device that is known to be thin is exempt, since its pool may be read-only just for a while.
 func (d *Device) distrust(o *op) {
 	if o.errno != int32(unix.EINVAL) && !d.surveys.known.zeroesStay {
 		o.file.noDiscard.Store(true)
@@ -241,8 +241,7 @@ func (d *Device) makeScratch() (err error) {
 	return err
 }
 
-// look reads the current part of a discard. There is one buffer for that:
-// others wait for it.
+// readBack reads the current part of a discard into the scratch buffer, or waits until that buffer is free.
 func (d *Device) look(o *op) {
 	if d.looker != nil && d.looker != o {
 		d.lookers.push(o)
@@ -255,7 +254,7 @@ func (d *Device) look(o *op) {
 	d.queue(o)
 }
 
-// looked gives the buffer to who waits for it.
+// endReadBack passes the scratch buffer to the next operation that waits for it.
 func (d *Device) looked(o *op) {
 	d.looker, o.mem = nil, nil
 	if next := d.lookers.head; next != nil {

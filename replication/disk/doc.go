@@ -1,20 +1,18 @@
-// Package disk is the backing devices of an engine: the data of a volume and
-// its meta data, on block devices or, in tests and trials, on regular files.
+// Package disk does the I/O on a volume's backing devices, for both data and meta data. A backing device is a block
+// device or a regular file.
 //
-//	attach time, ordinary goroutines:  Open --> File: ReadAt, WriteAt, Sync (aligned for O_DIRECT)
+//	at an attach, in ordinary goroutines:  Open --> File: ReadAt, WriteAt, Sync (aligned for O_DIRECT)
 //
-//	run time, the engine's thread:
+//	afterwards, on the engine's thread:
 //	  Read, Write, Flush, ...          --> Device --parts--> lanes --SQE--> ring
 //	  Events.DiskDone(id, errno)       <-- last part <-- Complete <--CQE--+
 //
-// A File is opened once per process, exclusively, and counted: internal meta
-// data share it with the data, an index of an external meta-data device shares
-// it with other volumes (O_EXCL would refuse the second opener even within one
-// process).
+// A File is opened exclusively, once per process, and has a reference count. Internal meta data share it with the data,
+// and several volumes may share an external meta-data device. O_EXCL would refuse a second open even within one
+// process.
 //
-// A Device splits what the device can't take at once, goes on after short
-// transfers, chooses the way to discard and to zero that the device has, and
-// knows whether a flush is worth anything there. What was discarded reads as
-// zeroes whatever the device does, and takes no room (discard.go). For a resync it finds
-// holes, and clears ranges without changing how the device is provisioned (holes.go).
+// A Device issues asynchronous I/O through io_uring. It splits large requests into parts, retries short transfers,
+// chooses a method of discarding and zeroing that the device supports, and skips flushes on a device without a volatile
+// cache. A discarded range reads as zeroes on any device, and takes no room (discard.go). For a resync, a Device finds
+// holes and clears ranges, so that a thin device stays thin and a fully allocated one stays allocated (holes.go).
 package disk

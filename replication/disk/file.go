@@ -29,16 +29,16 @@ type File struct {
 
 	isMirror bool // Two reads of a block may go to different copies.
 
-	noDiscard   atomic.Bool // it doesn't, or what it returns afterwards is not zero
-	noTrimCmd   atomic.Bool // BLOCK_URING_CMD_DISCARD
+	noDiscard   atomic.Bool // The device does not discard, or a discarded range does not read as zeroes.
+	noTrimCmd   atomic.Bool // The kernel lacks BLOCK_URING_CMD_DISCARD.
 	noPunch     atomic.Bool
 	noZeroRange atomic.Bool
-	forsaken    atomic.Int32 // operations that were given up, and that the kernel still has
+	forsaken    atomic.Int32 // How many abandoned operations the kernel still has.
 	keepsLock   atomic.Bool  // Device.KeepLocks was called.
 	reserved    atomic.Int32 // How many calls of Reserve are in force.
 }
 
-// key names what a path leads to.
+// key identifies a device or a file, whatever its path.
 type key struct {
 	block    bool
 	dev, ino uint64 // rdev of a device; device and inode of a file
@@ -51,7 +51,7 @@ func keyOf(st *unix.Stat_t) key {
 	return key{dev: st.Dev, ino: st.Ino}
 }
 
-// table holds what this process has open.
+// table has the files that this process has open.
 var table = struct {
 	sync.Mutex
 	files map[key]*File
@@ -138,8 +138,8 @@ func (f *File) Reserve() (release func()) {
 	return sync.OnceFunc(func() { f.reserved.Add(-1) })
 }
 
-// Hangs tells whether a Device gave the file up while the kernel had I/O for it. Until
-// that has ended nobody else opens it.
+// Hangs reports whether a Device gave the file up while the kernel had I/O for it. Open refuses the file until that I/O
+// has ended.
 func (f *File) Hangs() bool { return f.forsaken.Load() > 0 }
 
 func open(path string, readOnly bool) (*File, error) {
@@ -148,7 +148,7 @@ func open(path string, readOnly bool) (*File, error) {
 	if readOnly {
 		mode = unix.O_RDONLY
 	}
-	// O_EXCL without O_CREAT means something for block devices alone.
+	// Without O_CREAT, O_EXCL affects only block devices.
 	fd, err := unix.Open(path, mode|unix.O_DIRECT|unix.O_EXCL|unix.O_CLOEXEC, 0)
 	if err == unix.EINVAL {
 		f.direct = false
@@ -223,8 +223,8 @@ func (f *File) useAlignment(mem, off uint32) error {
 	return err
 }
 
-// keepRoom leaves only writes for zeroing a file. Others may take the room of a hole, and the next write there would fail.
-// XFS and Btrfs also give the room back for a moment when they zero a range.
+// keepAllocated disables all methods of zeroing a file but writes. Other files could take the space of a hole, and the
+// next write there would fail. XFS and Btrfs also free the space for a moment when they zero a range.
 func (f *File) keepRoom() {
 	f.noPunch.Store(true)
 	f.noZeroRange.Store(true)
@@ -251,7 +251,7 @@ func (f *File) ignoresDirect() bool {
 	return err == nil && st.Mask&unix.STATX_DIOALIGN != 0 && st.Dio_mem_align == 0
 }
 
-// Refresh reads the size again: a device may have grown.
+// Refresh reads the size again, because a device may have grown.
 func (f *File) Refresh() error {
 	end, err := unix.Seek(f.fd, 0, unix.SEEK_END)
 	if err != nil {
@@ -261,7 +261,7 @@ func (f *File) Refresh() error {
 	return nil
 }
 
-// Close gives up one Open; the last one closes the file. No Device may use it.
+// Close drops one reference, and closes the file with the last one. No Device may be using the file then.
 func (f *File) Close() error {
 	table.Lock()
 	defer table.Unlock()
@@ -278,7 +278,7 @@ func (f *File) Close() error {
 }
 
 func (f *File) close() (err error) {
-	if !f.block && !f.Hangs() && !f.keepsLock.Load() { // or the lock stays until a process that is just being started lets go of our descriptors
+	if !f.block && !f.Hangs() && !f.keepsLock.Load() { // Unlock explicitly, because a child process that is being started may still share the descriptor.
 		err = unix.Flock(f.fd, unix.LOCK_UN)
 	}
 	if err = errors.Join(err, unix.Close(f.fd)); err != nil {
@@ -287,10 +287,10 @@ func (f *File) close() (err error) {
 	return nil
 }
 
-// Path returns the path it was first opened by.
+// Path returns the path by which the file was first opened.
 func (f *File) Path() string { return f.path }
 
-// Size returns the size in bytes, whole sectors.
+// Size returns the size in bytes, rounded down to whole sectors.
 func (f *File) Size() int64 { return f.size.Load() }
 
 // Limits returns what the device can do.

@@ -2,14 +2,14 @@ package disk
 
 import "golang.org/x/sys/unix"
 
-// GiveUp has nothing more go to the device: what is not in the kernel's hands fails at
-// once. The rest may still be done, tomorrow perhaps, and ends when it is; refers is
-// told of its memory, which has to stay as it is until then.
+// GiveUp stops all I/O to a device that hangs. Operations that the kernel does not have yet fail at once. The others
+// end when the kernel ends them, which may be much later. GiveUp calls refers with the memory of each of those, which
+// must stay unchanged until then.
 func (d *Device) GiveUp(refers func(id uint64, mem []byte)) {
 	for i := range d.lanes {
 		if l := &d.lanes[i]; l.op != nil {
 			l.op.forsake()
-			l.n, l.tries = 0, maxTries // neither goes on nor is tried again
+			l.n, l.tries = 0, maxTries // The part is neither continued nor retried.
 			if l.op.mem != nil {
 				refers(l.op.id, l.op.mem)
 			}
@@ -35,8 +35,7 @@ func (d *Device) KeepLocks() {
 	d.meta.keepsLock.Store(true)
 }
 
-// forsake has an operation end as soon as the kernel lets go of it. Until then nobody
-// else opens its file.
+// abandon makes an operation fail as soon as the kernel has released it. Until then its file cannot be opened again.
 func (o *op) forsake() {
 	if !o.forsaken {
 		o.forsaken = true

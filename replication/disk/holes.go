@@ -16,7 +16,7 @@ import (
 // NoHole is the errno of a FindHole whose range has data, or may have some.
 const NoHole = int32(unix.ENXIO)
 
-// provisioningLasts is how long we go by what we have found out about the kind of the device.
+// provisioningTTL is how long the result of provisioningOf is cached.
 const provisioningLasts = 2 * time.Second
 
 // surveys are the operations of a Device that need a survey.
@@ -59,10 +59,10 @@ func (d *Device) FindHole(id uint64, off, n uint64) {
 	d.submitSurveyed(d.start(id, d.data, opSurvey, off, n), findingHole)
 }
 
-// Clear makes n bytes from off read as zeroes, and leaves a thin device thin and a full device full.
-// With discard it gives the space back on any device that can do so, as Discard does. The exception is
-// a thin pool that is known not to zero new chunks: an application may have written these zeroes, and they
-// would not last there. A device with several copies, such as a mirror, is told to write zeroes and may unmap them.
+// Clear makes n bytes from off read as zeroes. It keeps a thin device thin, and a fully allocated device allocated.
+// With discard it deallocates the range on any device that can, as Discard does. The exception is a thin pool that is
+// known not to zero new chunks: an application may have written these zeroes, and they would not last there. A device
+// with several copies, such as a mirror, is told to write zeroes and may unmap them.
 func (d *Device) Clear(id uint64, off, n uint64, discard bool) {
 	o := d.start(id, d.data, opSurvey, off, n)
 	o.discard = discard

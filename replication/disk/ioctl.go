@@ -11,10 +11,10 @@ import (
 // Some system calls block and have no form in io_uring. A goroutine makes them, and wakes the
 // ring through an eventfd.
 
-// blockingCall is such a call.
+// blockingCall is a system call that a goroutine makes for the ring.
 type blockingCall struct {
-	fd  int        // eventfd: 1 and the errno, when it is done
-	mem *uring.Mem // where the ring reads that to
+	fd  int        // The eventfd to which the goroutine writes 1 plus the errno.
+	mem *uring.Mem // The buffer into which the ring reads the eventfd.
 }
 
 // inGoroutine has a goroutine call do with a descriptor of the lane's file. s completes when do has returned.
@@ -25,10 +25,10 @@ func (l *lane) inGoroutine(s *uring.SQE, do func(fd int) unix.Errno) error {
 		return err
 	}
 	if t.fd, err = unix.Eventfd(0, unix.EFD_CLOEXEC); err != nil {
-		_ = t.mem.Close() // the first error says more
+		_ = t.mem.Close() // The first error is the more useful one.
 		return err
 	}
-	// A descriptor of its own: the number may be another file's when it is done.
+	// The goroutine gets a duplicate, because the original descriptor may be closed and reused while it runs.
 	fd, err := unix.FcntlInt(uintptr(l.op.file.fd), unix.F_DUPFD_CLOEXEC, 0)
 	if err != nil {
 		_, _ = unix.Close(t.fd), t.mem.Close()
@@ -39,12 +39,12 @@ func (l *lane) inGoroutine(s *uring.SQE, do func(fd int) unix.Errno) error {
 	go func(event int) {
 		errno := do(fd)
 		_ = unix.Close(fd)
-		_, _ = unix.Write(event, binary.NativeEndian.AppendUint64(nil, 1+uint64(errno))) // it has room
+		_, _ = unix.Write(event, binary.NativeEndian.AppendUint64(nil, 1+uint64(errno))) // The counter of a new eventfd cannot overflow.
 	}(t.fd)
 	return nil
 }
 
-// called returns how the goroutine's call ended.
+// callResult returns the errno of the goroutine's call, and frees its resources.
 func (l *lane) called() unix.Errno {
 	t := l.call
 	l.call = nil

@@ -13,20 +13,20 @@ import (
 // Limits are what a backing device can do: struct queue_limits as sysfs shows
 // it. Sizes are in bytes.
 type Limits struct {
-	LogicalBlock       uint32 // the smallest unit of I/O
+	LogicalBlock       uint32 // The smallest unit of I/O.
 	PhysicalBlock      uint32
 	IOMin              uint32
-	IOOpt              uint32 // 0: none
-	MaxIO              uint32 // the most that goes down in one piece; more is split here
-	MaxHW              uint32 // the most that the hardware takes
-	MemAlign           uint32 // of memory, for O_DIRECT
-	Requests           uint32 // nr_requests: how many it takes at a time
+	IOOpt              uint32 // 0 means that there is none.
+	MaxIO              uint32 // The largest part that is submitted. Device splits larger operations.
+	MaxHW              uint32 // The largest request that the hardware takes.
+	MemAlign           uint32 // The alignment of memory that O_DIRECT needs.
+	Requests           uint32 // The queue depth, nr_requests.
 	DiscardGranularity uint32
-	DiscardAlignment   uint32 // where granules begin
+	DiscardAlignment   uint32 // The offset at which discard granules begin.
 	Discard            bool
 	MaxDiscard         uint64
-	MaxWriteZeroes     uint64 // 0: it can't, the kernel writes pages of zeroes
-	VolatileCache      bool   // write back: a flush means something
+	MaxWriteZeroes     uint64 // 0 means no support, so the kernel writes pages of zeroes.
+	VolatileCache      bool   // The device has a write-back cache, so flushes matter.
 	DAX                bool   // It is persistent memory, which the kernel can map directly.
 
 	// mayGainCache is true for a block device that had no volatile cache when it was opened. It can get
@@ -40,10 +40,10 @@ type Limits struct {
 const (
 	sectorSize = 512
 	pageSize   = 4096
-	maxPart    = 1 << 20 // as much as io_uring maps inline in 4 KiB pages
+	maxPart    = 1 << 20 // io_uring maps this much inline, in pages of 4 KiB.
 )
 
-// fileLimits are those of a regular file.
+// fileLimits returns the limits of a regular file.
 func fileLimits(offAlign, memAlign uint32) Limits {
 	return Limits{
 		LogicalBlock: max(offAlign, sectorSize), PhysicalBlock: pageSize, IOMin: pageSize,
@@ -89,8 +89,8 @@ func queueLimits(dir string, rdev uint64) (Limits, error) {
 	return l, nil
 }
 
-// discardAlignment is where the granules of a device, or of a partition, begin. A
-// device that can't say, -1, begins with one.
+// discardAlignment returns the offset at which the granules of a device or a partition begin. It returns 0 for a device
+// that reports -1, which means unknown.
 func discardAlignment(rdev uint64) uint32 {
 	s := sysfs{dir: fmt.Sprintf("/sys/dev/block/%d:%d", unix.Major(rdev), unix.Minor(rdev))}
 	n, err := strconv.ParseUint(s.text("discard_alignment"), 10, 32)
@@ -100,12 +100,11 @@ func discardAlignment(rdev uint64) uint32 {
 	return uint32(n)
 }
 
-// onePiece returns how much goes down without being split by the kernel, which
-// would do it on a worker thread: pages need not lie side by side, so each of
-// them may be a segment.
+// onePiece returns the largest I/O that the kernel submits without splitting it, which it would do on a worker thread.
+// Pages need not be contiguous, so each page may be a segment.
 func onePiece(maxIO, segments, block uint32) uint32 {
 	n := min(maxIO, maxPart)
-	if segments > 1 { // a page may be cut in two at each end
+	if segments > 1 { // Unaligned memory needs one more segment.
 		n = min(n, (segments-1)*pageSize)
 	}
 	return max(n&^(max(block, pageSize)-1), block, pageSize)
@@ -124,8 +123,8 @@ func queueDir(rdev uint64) (string, error) {
 	return "", fmt.Errorf("no %s/queue: is /sys mounted?", dir)
 }
 
-// sysfs reads attributes and keeps the first error. One that does not exist is
-// zero: older kernels have fewer.
+// sysfs reads the attributes of a directory, and keeps the first error. A missing attribute reads as zero, because
+// older kernels have fewer.
 type sysfs struct {
 	dir string
 	err error

@@ -1,7 +1,7 @@
 package disk
 
-// code is what an operation does at the moment: it may change on the way, from
-// one way of zeroing to the next.
+// code is the system call that an operation uses at present. It changes when the operation falls back to another
+// method.
 type code uint8
 
 const (
@@ -16,17 +16,16 @@ const (
 	opNop        // an operation that is done, or failed, before it starts
 )
 
-// phase is where an operation stands.
+// phase says whether an operation is in its main part, or in a flush around it.
 type phase uint8
 
 const (
-	preflush phase = iota // before the main part: what was written earlier becomes durable
+	preflush phase = iota // A flush before the main part, for earlier writes.
 	mainPart
-	postflush // after it: FUA of what has no FUA of its own
+	postflush // A flush after the main part, in place of FUA.
 )
 
-// op is one operation that somebody waits for. It lives in a slab; the next
-// operation reuses it.
+// op is one operation of a Device's caller. It is allocated from a slab.
 type op struct {
 	next *op // in the waiting queue or the free list
 
@@ -39,7 +38,7 @@ type op struct {
 	phase phase
 	fua   bool // the main part has to be durable
 
-	discard bool // of a Clear: it may give space back on any device
+	discard bool // For a Clear: the range may be deallocated on any device.
 	byIoctl bool // The discard that is under way went by BLKDISCARD, which is the last way to discard.
 
 	stage stage // of a discard, a Clear or a FindHole
@@ -49,14 +48,14 @@ type op struct {
 	lanes  int    // parts in flight
 	errno  int32  // the first error
 
-	forsaken bool // it was given up
+	forsaken bool // The device was given up while the operation was unfinished.
 	isListed bool // The current phase is a flush in Device.flushes.
 }
 
 // begin starts a phase.
 func (o *op) begin(p phase) { o.phase, o.issued = p, 0 }
 
-// whole tells whether the current phase is one command, whatever its length.
+// isOneCommand reports whether the current phase is submitted as one command, whatever its length.
 func (o *op) whole() bool {
 	return o.phase != mainPart || (o.code != opRead && o.code != opWrite && o.code != opWriteZeros)
 }
@@ -73,12 +72,11 @@ func (o *op) flushes() bool {
 		!o.file.direct && o.writesThrough() && (o.code == opWrite || o.code == opWriteZeros)
 }
 
-// left tells whether parts are still to be handed to lanes. After an error
-// nothing more is.
+// hasPartsLeft reports whether parts remain to be issued. After an error none do.
 func (o *op) left() bool { return o.errno == 0 && o.issued < max(o.n, 1) }
 
-// slab hands out operations. It grows to the largest number ever outstanding,
-// which whoever submits bounds, and allocates nothing after that.
+// slab allocates operations. It grows to the largest number that was ever outstanding, which the caller bounds, and
+// allocates nothing after that.
 type slab struct {
 	free *op
 }

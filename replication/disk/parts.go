@@ -10,8 +10,7 @@ import (
 	"github.com/urbd/urbd/ublk/uring"
 )
 
-// maxTries bounds how often a part that the kernel wants to see again is
-// submitted.
+// maxTries limits how often a part is submitted after transient errors.
 const maxTries = 200
 
 // triesWithoutSpace is how often a part is submitted to a file system that says it is full.
@@ -27,8 +26,7 @@ var zeroPages = sync.OnceValues(func() ([]byte, error) {
 	return m.Bytes(), nil
 })
 
-// start makes an operation. What lies outside of the device fails like it
-// would on a disk.
+// start allocates an operation. One that reaches beyond the end of the device fails with EIO.
 func (d *Device) start(id uint64, f *File, c code, off, n uint64) *op {
 	o := d.ops.get()
 	o.id, o.file, o.code, o.off, o.n, o.phase = id, f, c, off, n, mainPart
@@ -39,7 +37,7 @@ func (d *Device) start(id uint64, f *File, c code, off, n uint64) *op {
 	return o
 }
 
-// submit queues o and hands to the kernel what it takes.
+// submit queues o, and issues as many parts as there are free lanes.
 func (d *Device) submit(o *op) {
 	d.busy++
 	if o.errno != 0 || (o.n == 0 && o.code != opFlush) {
@@ -129,7 +127,7 @@ func (d *Device) send(l *lane) {
 		o.byIoctl = true
 		if l.inGoroutine(s, trimByIoctl(o.off, o.n)) != nil {
 			s.Nop()
-			o.fail(int32(unix.EINVAL)) // zeroes, this time
+			o.fail(int32(unix.EINVAL)) // The discard goes on by writing zeroes.
 		}
 	case o.code == opSurvey:
 		if l.inGoroutine(s, d.surveys.running.run) != nil {
@@ -153,7 +151,7 @@ func (d *Device) send(l *lane) {
 	d.stats.Parts++
 }
 
-// flags are those of a write: a FUA write stays inline where a flush would not.
+// flags returns the flags of a write. A write with RWF_DSYNC completes inline, whereas a flush needs a worker thread.
 func (o *op) flags() int {
 	if o.writesThrough() {
 		return unix.RWF_DSYNC
@@ -161,8 +159,8 @@ func (o *op) flags() int {
 	return 0
 }
 
-// discard fills in BLOCK_URING_CMD_DISCARD (kernel 6.12): addr is the first
-// byte and addr3, where the command area starts, their number.
+// discard fills in a BLOCK_URING_CMD_DISCARD (Linux 6.12). The field addr has the offset in bytes. The field addr3,
+// where the command area starts, has the length.
 func discard(s *uring.SQE, fd int, off, n uint64) {
 	const blockURingCmdDiscard = 0x1200 // _IO(0x12, 0)
 	const addr = 16 - 48                // from addr3

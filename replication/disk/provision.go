@@ -26,7 +26,7 @@ type provisioning struct {
 	hasMap     bool // SEEK_DATA tells where its holes are.
 
 	showsOldData bool // It is known to lie in a thin pool that does not zero new chunks.
-	isThin       bool // It is a volume of a pool that does, and has no origin outside of that pool.
+	isThin       bool // It is a volume of a thin pool that zeroes new chunks, and has no external origin.
 	isEmpty      bool // It is such a volume, and no chunk of it is mapped.
 
 	// readProves is true if a discarded range that reads as zeroes once has no other data, as far as the
@@ -121,8 +121,8 @@ func (l *loopFile) open() (fd int, ok bool) {
 	return fd, true
 }
 
-// openBelow is open for a look at the holes of the loop device fd. It first writes out what another program has left in
-// the page cache of that device, because a direct read would see it.
+// openBelow opens the file in order to find the holes of the loop device fd. It first writes out what another program
+// has left in the page cache of that device, because a direct read would see it.
 func (l *loopFile) openBelow(fd int) (file int, ok bool) {
 	if unix.SyncFileRange(fd, 0, 0, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT) != nil {
 		return -1, false
@@ -158,7 +158,7 @@ func thinProvisioning(dev uint64, ask func(dev uint64, table bool) (mapperTarget
 	return p
 }
 
-// findHoles reports for each range of the device fd whether all of it is a hole. In doubt it is not.
+// findHoles reports for each range of the device fd whether all of it is known to be a hole.
 func (p *provisioning) findHoles(fd int, ranges []span) []bool {
 	holes := make([]bool, len(ranges))
 	if !p.hasMap {
@@ -182,7 +182,7 @@ func (p *provisioning) findHoles(fd int, ranges []span) []bool {
 	return holes
 }
 
-// nextData returns where the hole that begins at from ends. That is from itself if there are data, or in doubt.
+// nextData returns the end of the hole that begins at from. It returns from if there are data, or after an error.
 func nextData(fd int, from uint64) uint64 {
 	at, err := unix.Seek(fd, int64(from), unix.SEEK_DATA)
 	if err == unix.ENXIO { // No data follow.

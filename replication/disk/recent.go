@@ -4,7 +4,8 @@ import "sync/atomic"
 
 // recentWrites is a ring with the offsets of the latest writes to a data device. Only the engine's thread writes it.
 //
-// The samples of a data disk include those places, because they tell a clone of the disk from an earlier copy.
+// The fingerprint of a data disk samples the blocks at these offsets, because they distinguish a clone of the disk from
+// an earlier copy.
 type recentWrites struct {
 	at    [16]atomic.Uint64
 	count atomic.Uint64
@@ -20,8 +21,8 @@ func (r *recentWrites) add(off uint64) {
 	r.count.Store(n + 1)
 }
 
-// NoteWritesBelow keeps the writes from a byte on out of RecentWrites, or with 0 none. Checksums are written last before a
-// detach, and would push out all writes of data.
+// NoteWritesBelow makes RecentWrites ignore writes at the offset end and beyond. 0 removes the limit. Checksums are
+// written last before a detach, and would otherwise displace all writes of data.
 func (f *File) NoteWritesBelow(end uint64) { f.recent.end.Store(end) }
 
 // RecentWrites returns the bytes at which the latest few calls of Device.Write began, the newest first. While a Device

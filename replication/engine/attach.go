@@ -11,7 +11,7 @@ import (
 	"github.com/urbd/urbd/ublk/uring"
 )
 
-// This file gives a volume its block device and its backing device, and takes them away again.
+// This file attaches a volume's block device and its backing device, and detaches them.
 
 const errnoIO = int32(unix.EIO)
 

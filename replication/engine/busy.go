@@ -4,9 +4,9 @@ import "time"
 
 // This file detects whether an engine is busy.
 
-// pace tells whether an engine is busy. It counts the completions of turns that follow each other closely. A few mean
-// nothing, because the pings of an idle engine have them too. Each wait that is wrongly taken for a busy one wakes the
-// monitor of Go's runtime some fifty times.
+// busyMeter detects whether an engine is busy. It counts the completions of turns that follow each other closely. A few
+// such completions mean nothing, because the pings of an idle engine cause them too. The threshold matters because each
+// wait that is wrongly treated as busy wakes the monitor of Go's runtime about fifty times.
 type pace int
 
 const (

@@ -17,10 +17,12 @@ import (
 const (
 	scratchBlocks = 1 + 2*look.QuestionBlocks
 
-	// roomToGrow says for how many times its size a disk gets addresses, because its area may move and grow.
+	// roomToGrow is the factor by which a disk's address space exceeds its checksum area, because the area may move and
+	// grow.
 	roomToGrow = 16
 
-	// contentionLasts is for how long after a disk has lacked its share the others keep to theirs. Each looks twice in that time.
+	// contentionPeriod is how long all disks keep to their shares after one disk could not get its share. Each disk
+	// checks its surplus twice in that time.
 	contentionLasts = int64(70 * time.Second)
 )
 
@@ -32,7 +34,7 @@ type SumCache struct {
 	contendedAt atomic.Int64
 }
 
-// NewSumCache returns a cache of so many bytes. They cover a thousand times as much data.
+// NewChecksumCache returns a cache of the given size in bytes. Its checksums cover a thousand times as much data.
 func NewSumCache(bytes int64) *SumCache { return &SumCache{limit: bytes / checksum.BlockBytes} }
 
 // sumMemory is one disk's part of a SumCache. Like the payload buffers, it gets physical memory when it is first used.
@@ -40,7 +42,7 @@ type sumMemory struct {
 	cache *SumCache
 	now   *int64
 	arena *uring.Mem
-	ahead []byte // The end of the arena, for a ReadAhead. It is nil while one has it.
+	ahead []byte // The end of the arena, which is the buffer of a ReadAhead. It is nil while it is in use.
 	given [][]byte
 	fresh []byte // The part of the arena that has never been taken.
 	held  int64

@@ -10,9 +10,10 @@ import (
 	"github.com/urbd/urbd/replication/look"
 )
 
-// This file is the shell's part of a look: the data that go in and out, and digests that are computed beside the thread.
+// This file is the engine's part of a comparison of replicas (package compare). It passes the data in and out, and
+// computes digests in other goroutines.
 
-// lookState is what an engine keeps for looks.
+// comparisonState is the engine's state for comparisons.
 type lookState struct {
 	turn    chan struct{}  // Has a token while a replacement is under way. All replacements share one tag.
 	hashing sync.WaitGroup // The goroutines that read payload memory.
@@ -22,7 +23,7 @@ type lookState struct {
 	written func(errno int32)
 }
 
-// Look carries out a look at a volume, as mend.Volume describes it.
+// Compare carries out a comparison on a volume, as repair.Volume describes it.
 func (e *Engine) Look(ctx context.Context, vol int, r look.Request, data []byte) (look.Result, error) {
 	if (r.Kind == look.Data || r.Expected != nil) && (len(data) != int(r.Bytes) || len(data) == 0 || r.Bytes > r.Kind.MostBytes()) {
 		panic(fmt.Sprintf("engine: %d bytes of data for a comparison of %d", len(data), r.Bytes))
@@ -58,7 +59,7 @@ func (e *Engine) askForLook(vol int, r look.Request, then func(look.Result)) {
 	e.step()
 }
 
-// replace carries out a look with a replacement, and waits for the end of its write.
+// replace carries out a comparison with a replacement, and waits for the end of its write.
 func (e *Engine) replace(ctx context.Context, vol int, r look.Request, data []byte) (look.Result, error) {
 	ended := make(chan look.Result, 1)
 	select {
@@ -109,8 +110,8 @@ func (e *Engine) beginReplacement(vol int, r look.Request, data []byte, ended ch
 	})
 }
 
-// hashAside computes the digest of a look's read in a goroutine, and tells the core then. A MiB takes a millisecond or
-// more, for which no request should wait.
+// hashAside computes the digest of a comparison's read in a goroutine, and then reports the read to the core. Hashing 1
+// MiB takes a millisecond or more, and no request should wait for that.
 func (e *Engine) hashAside(x io) {
 	data := e.pool.mem(uint32(x.buf))[:x.bytes]
 	e.looks.hashing.Go(func() {

@@ -26,7 +26,7 @@ type conn struct {
 	streams *Streams
 	link    Link
 
-	reserve uint32 // The number of its own buffer of 1 MiB, or 0 if it has none.
+	reserve uint32 // The number of the connection's reserved buffer of 1 MiB, or 0 if it has none.
 	paused  bool   // We have paused its data stream.
 	hungry  bool   // The link asked for a buffer, and none has been freed since.
 	asleep  bool   // The link got no buffer, and has not been resumed since.

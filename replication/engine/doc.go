@@ -1,6 +1,6 @@
-// Package engine does all I/O of one resource. An engine is one goroutine, locked
-// to its thread for good, with one io_uring. It owns a core, turns completions into
-// events for that core, and carries out the core's effects.
+// Package engine does all I/O of one resource. An engine is one goroutine that is locked to its thread and has one
+// io_uring. It owns a replication.Core, turns completions into events for that core, and carries out the core's
+// effects.
 //
 //	         ring.SubmitAndWait(1, until the core's next timer)   the only blocking call
 //	                 |
@@ -11,13 +11,14 @@
 //	(control, dialers, handlers)       |
 //	                            core.Ready() --> effects --> Queue.Complete, Disk.Write, Link.Send, ...
 //
-// While waits are short the ring polls before it blocks (uring.PollFirst).
+// While waits are short, the ring polls before it blocks (uring.PollFirst).
 //
-// The engine knows the block device, the disks and the connections through
-// small interfaces; package bind makes them of what ublk/queue, replication/disk
-// and transport have, enginetest makes fakes.
+// The engine uses block devices, disks and connections through the small interfaces of iface.go. Package
+// control/node/bind implements them with ublk/queue, replication/disk and transport, and package enginetest has fakes.
 //
-// Nothing on the path of a request allocates, locks, or leaves the thread.
-// Everything else (administrators, dialing, handler programs, logs) lives in
-// ordinary goroutines and comes in through the mailbox.
+// Nothing on the path of a request allocates, locks, or leaves the thread. Commands, dialing, handler programs and
+// logging run in ordinary goroutines, and reach the thread through the mailbox.
+//
+// Two features let a successor or a reader rely on an engine. The request journal (journal.go) survives a crash of the
+// daemon. A View (view.go) is a copy-on-write snapshot of the volumes.
 package engine

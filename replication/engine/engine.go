@@ -40,8 +40,8 @@ type Config struct {
 	// Asked set. It may be nil if the core was made without AskSize.
 	Resize func(replication.Resize)
 
-	// Knock is called in a goroutine when a request waits at a Secondary. It answers with a CmdAdmit to the
-	// given engine. It may be nil if the core was made without AskAccess.
+	// AccessQuery is called in a goroutine when a request waits at a Secondary. It answers with a CmdAdmit to the given
+	// engine. It may be nil if the core was made without AskAccess.
 	Knock func(*Engine, replication.Knock)
 
 	// StoreVote is called, in a goroutine, to put a volume's vote on stable storage. It answers with
@@ -56,22 +56,22 @@ type Config struct {
 	// failed. Further failures with the same error are not reported until the next attach. It may be nil.
 	DiskError func(vol uint16, meta bool, err error)
 
-	// Mismatch is called in a goroutine when the block at the byte off has failed its sum, at most once a second for each
-	// disk. It may be nil.
+	// Mismatch is called in a goroutine when the block at the byte off has failed its checksum, at most once a second
+	// for each disk. It may be nil.
 	Mismatch func(vol uint16, off uint64)
-	// SumsLack is called in a goroutine when a region of a volume's disk begins to need a checksum.Relearn. Regions that do so
-	// during a call share the next one.
+	// NeedsBackfill is called in a goroutine when a region of a volume's disk begins to lack checksums, and needs a
+	// checksum.BackfillPage. Further such regions during a call lead to one more call.
 	SumsLack func(vol uint16)
 
-	// SaveOverwritten is called in a goroutine with the blocks that one write of a resync is about to change, although only
-	// a crash has marked them. The write waits for the call, which therefore must not take long. It may be nil.
+	// SaveOverwritten is called in a goroutine with the crash-dirty blocks that a write of a resync is about to change.
+	// The write waits for the call, which therefore must not take long. It may be nil.
 	SaveOverwritten func(vol uint16, blocks []Overwritten)
 
 	// Note is called on the engine's thread with what a peer has given to SendNote. It must not block, and may be nil.
 	Note func(from uint8, note []byte)
 
 	SumCache   *SumCache     // The default is one of 64 MiB for this engine alone.
-	Notebook   *Notebook     // If nil, no notebook is kept.
+	Notebook   *Notebook     // If nil, no journal is kept.
 	Now        func() int64  // A clock in ns that never goes back, and runs during a suspend. The default is the system's.
 	MaxBuffers uint32        // The payload memory, in pages of 4 KiB. The default is 2048.
 	Reserves   int           // How many connections get 1 MiB of their own. The default is 1.
@@ -134,7 +134,7 @@ type reactor struct {
 	broken    bool // The engine has panicked.
 	dialing   int  // How many dialers have yet to post their results.
 	stats     Stats
-	shown     int // How many volumes the notebook lists as seen by applications.
+	shown     int // How many volumes the journal lists as seen by applications.
 }
 
 // ErrStopped says that the engine has ended.

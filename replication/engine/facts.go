@@ -23,7 +23,7 @@ type Examination struct {
 	Links   map[uint8]ExaminedLink // by node-id
 }
 
-// An ExaminedLink says how fast a peer answers, and how the network to it fares.
+// An ExaminedLink describes the latency of a peer, and the state of the network to it.
 type ExaminedLink struct {
 	SlowAnswers Slowness
 	Network     Network
@@ -36,11 +36,11 @@ type ExaminedVolume struct {
 	DiskWaits    time.Duration // The age of the oldest operation that the disk has not finished.
 	SlowDisk     Slowness
 	ConfirmedAgo time.Duration   // The age of ConfirmedAt, by a clock that was read after Examine was called.
-	Sums         *checksum.Stats // It is nil if the disk keeps none.
+	Sums         *checksum.Stats // It is nil if the disk has no checksums.
 }
 
-// Said is what a peer said of itself last. The core forgets it when it refuses the connection,
-// which is when an administrator wants to know.
+// PeerInfo is what a peer has last reported about itself. The engine keeps it because the core forgets it when it
+// refuses the connection, which is when an administrator needs it.
 type Said struct {
 	Protocol wire.Protocol // Zero if the peer has not sent its settings.
 	Role     state.Role
@@ -50,7 +50,7 @@ type Said struct {
 	PrimaryReturns bool
 }
 
-// SaidOfVolume is what a peer said last of one of its volumes.
+// PeerVolumeInfo is what a peer has last reported about one of its volumes.
 type SaidOfVolume struct {
 	Size unit.Sector
 	Disk state.Disk
@@ -118,7 +118,7 @@ func (v *volume) diskWaits() time.Duration {
 	return time.Duration(v.e.now - oldest)
 }
 
-// said is what a connection keeps for Said.
+// peerInfo is the data from which a connection makes its PeerInfo.
 type said struct {
 	protocol wire.Protocol
 	role     state.Role
@@ -126,13 +126,13 @@ type said struct {
 	volumes  map[uint16]SaidOfVolume
 
 	returnsBy int64 // Until then the peer's next daemon is expected as Primary.
-	isLeaving bool  // The present connection is the one in which the peer has announced that.
+	isLeaving bool  // The peer has announced its upgrade on the present connection.
 }
 
 // primaryAbsence is how long a Primary may take for an upgrade, in ns. The core waits as long for an absent peer.
 const primaryAbsence = 20e9
 
-// noteVolume keeps the size or the disk state that a packet tells of a volume.
+// noteVolume records the size or the disk state that a packet reports for a volume.
 func (s *said) noteVolume(p *wire.Packet) {
 	told := s.volumes[p.Volume]
 	if p.Code == wire.PState {
@@ -146,7 +146,7 @@ func (s *said) noteVolume(p *wire.Packet) {
 	s.volumes[p.Volume] = told
 }
 
-// noteSaid keeps what a packet of a handshake says about the peer.
+// notePeerInfo records what a packet of a handshake reports about the peer.
 func (c *conn) noteSaid(p *wire.Packet) {
 	var bits uint64
 	switch {
@@ -183,8 +183,8 @@ func (c *conn) noteSaid(p *wire.Packet) {
 	c.said.changed[p.Volume] = unit.Sector(bits) * unit.SectorsPerBit
 }
 
-// noteDegraded keeps which peers were away already when this node crashed as Primary. The meta
-// data say so only until the attach rewrites them. Mirrors USE_DEGR_WFC_T.
+// noteDegraded records which peers were already away when this node crashed as Primary. The meta data have that only
+// until the attach rewrites them. Mirrors USE_DEGR_WFC_T.
 func (e *Engine) noteDegraded(cmd *replication.Command) {
 	for _, v := range e.vols {
 		if cmd.Kind != replication.CmdAttach || int(v.vol) != cmd.Vol {
@@ -201,7 +201,7 @@ func (e *Engine) noteDegraded(cmd *replication.Command) {
 	}
 }
 
-// progress is how far a resync or a verify was when somebody last saw it move.
+// progress is the position of a resync or a verify, and the time at which a status request last saw it change.
 type progress struct {
 	repl    state.Repl
 	started int64

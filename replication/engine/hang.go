@@ -16,18 +16,18 @@ import (
 // The kernel may still carry out the operations that it has, much later. Until they have ended the disk
 // stays open, and their memory is not used for anything else.
 
-// These are the times in ns that a disk operation may take while a command waits for the disk.
+// These timeouts, in ns, limit a disk operation while a command waits for the disk.
 const (
 	forcedPatience = int64(500 * time.Millisecond) // detach --force
 	letGoPatience  = int64(10 * time.Second)
 	demotePatience = int64(30 * time.Second) // A demotion was not meant to give up the disk, so it waits longer.
-	returnPatience = int64(5 * time.Second)  // The attach of a disk that was left behind.
+	returnPatience = int64(5 * time.Second)  // The reattach of a disk that was left behind.
 )
 
 // hang holds the limits on how long a volume's disk may take for an operation.
 type hang struct {
 	timeout int64 // The option disk-timeout. 0 means no limit.
-	awaited int64 // The limit while a command waits, or 0 if none waits.
+	awaited int64 // The timeout while a command waits, or 0 if none waits.
 	looked  int64 // When the operations in flight were last checked.
 
 	isReturning   bool // The disk was left behind before, and its attach has not been answered yet.
@@ -59,7 +59,7 @@ type lostDisk struct {
 	Disk
 	v     *volume
 	ended chan error // Made when the disk is taken off its volume with I/O in flight.
-	sums  *uring.Mem // The memory of its sums, or nil.
+	sums  *uring.Mem // The memory of the disk's checksums, or nil.
 }
 
 // Close implements Disk.
@@ -161,7 +161,7 @@ func (e *Engine) setDiskLimits(cmd *replication.Command) {
 		case cmd.Kind == replication.CmdDetach && cmd.Force:
 			v.hang.awaited = forcedPatience
 			if v.sums != nil {
-				v.sums.isClosed = true // The disk may hang, and would then stay open for the sake of its sums.
+				v.sums.isClosed = true // The disk may hang, and would then stay open only to write its checksums.
 			}
 		case cmd.Kind == replication.CmdDetach:
 			v.hang.awaited = letGoPatience
@@ -211,7 +211,7 @@ func (v *volume) checkForHang() {
 		x := &e.ios.all[i]
 		switch {
 		case !x.busy || x.vol != v || x.lost != nil:
-		case x.sums != nil && x.part == nil: // The disk does not have it. What it waits for is checked, or is a peer.
+		case x.sums != nil && x.part == nil: // The Guard has the operation, not the disk. It waits for a peer, or for I/O that is checked itself.
 			x.seen = 0
 		case x.seen == 0:
 			x.seen = e.now

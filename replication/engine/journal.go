@@ -12,38 +12,37 @@ import (
 	"github.com/urbd/urbd/replication"
 )
 
-// This file keeps the notes that an engine leaves for its successor.
+// This file has the request journal, which an engine leaves for its successor.
 
-// Notebook is a mapped file that outlives an engine. Every request is noted in it before the core sees the
-// request, and the note is cleared when the request is completed. So the notes that a new engine finds are
-// the requests that its predecessor held when it died. If two engines in a row have died with the same
-// request, that request is failed when it comes a third time, because it may be what killed them. The
-// notebook also records what applications saw of each volume, and which disks may have lost a cache.
+// RequestJournal is a mapped file that outlives an engine. Each request gets an entry before the core sees it, and the
+// entry is cleared when the request completes. So a new engine finds the requests that were in flight when its
+// predecessor died. If two engines in a row have died with the same request, the third fails it, because it may be what
+// killed them. The journal also records what applications saw of each volume, and which disks may have lost a cache.
 //
-// An engine that was killed from outside is not counted, because its death says nothing about its requests.
-// If an engine dies while it takes in a request, the death counts only against that request.
+// An engine that was killed from outside is not counted, because its death says nothing about its requests. If an
+// engine dies while it takes in a request, the death counts only against that request.
 //
-// Only the engine's thread uses the notebook. Nothing is synced: the page cache survives the process, and a
-// crash of the machine ends the block device too.
+// Only the engine's thread uses the journal. Nothing is synced: the page cache survives the process, and a crash of the
+// machine ends the block device too.
 type Notebook struct {
 	mem     []byte
-	live    []requestEntry // The requests that this engine holds, by place and tag.
+	live    []requestEntry // The requests that this engine holds, by volume and tag.
 	carried []requestEntry // Requests that a dead engine held, and that have not come again yet.
 	left    int            // How many entries of carried are in use.
-	vols    []uint16       // The number of the volume at each place.
+	vols    []uint16       // The number of the volume in each group of depth entries.
 	depth   int
 	shown   []shownNote
 	unseen  []uint64      // Shown.Unseen of each entry of shown. These follow shown in the file.
 	writes  []writesNote  // The unstable writes of each entry of shown.
 	doubted []uint32      // The number plus 1 of each volume whose data may have lost a cache. A free entry is 0.
 	taking  *requestEntry // The entry of live that is between begin and taken.
-	copies  noteCopies    // They guard shown, unseen, writes and doubted.
+	copies  noteCopies    // They protect shown, unseen, writes and suspectCaches.
 }
 
 // shownNote records in the file what applications saw of a volume.
 type shownNote struct {
 	uuid    uint64
-	set     uint32 // The note is valid only if this is shownSet or shownEnded.
+	set     uint32 // The entry is valid only if this is shownSet or shownEnded.
 	vol     uint16
 	strayed uint8
 	_       uint8
@@ -52,8 +51,8 @@ type shownNote struct {
 // shownSet marks a valid shownNote. Whatever other versions have left in its place does not count.
 const shownSet = 0x6e776f68
 
-// shownEnded marks the last note of a Primary that has been demoted. The next engine resumes from that note only if the
-// demotion could not be written to the journal.
+// shownEnded marks the last entry of a Primary that has been demoted. The next engine resumes from that entry only if
+// the demotion could not be written to the daemon's own journal.
 const shownEnded = 0x64646e65
 
 var _ [16]byte = [unsafe.Sizeof(shownNote{})]byte{}
@@ -72,7 +71,7 @@ type requestEntry struct {
 	sector uint64
 	bytes  uint32
 	vol    uint16
-	op     uint8 // The replication.Op plus 1, or 0 if the note is free.
+	op     uint8 // The replication.Op plus 1, or 0 if the entry is free.
 	deaths uint8 // How many engines have died while they held the request.
 }
 
@@ -81,7 +80,7 @@ var _ [16]byte = [unsafe.Sizeof(requestEntry{})]byte{}
 // fatal is the number of engines that may die with a request before it is failed.
 const fatal = 2
 
-// same tells whether two notes are of the same request.
+// same reports whether two entries describe the same request.
 func (x requestEntry) same(y requestEntry) bool {
 	x.deaths, y.deaths = 0, 0
 	return x == y
@@ -151,8 +150,8 @@ func (n *Notebook) carry(x requestEntry) {
 	}
 }
 
-// place returns the index at which the notes of a volume begin, and assigns one if needed. It returns -1 if
-// there is no room.
+// slotOf returns the index at which the entries of a volume begin, and assigns one if needed. It returns -1 if there is
+// no room.
 func (n *Notebook) place(vol uint16) int {
 	for i, v := range n.vols {
 		if v == vol {
@@ -166,8 +165,7 @@ func (n *Notebook) place(vol uint16) int {
 	return (len(n.vols) - 1) * n.depth
 }
 
-// begin notes a request of the volume whose notes begin at place, and reports whether the request may be
-// tried.
+// begin records a request of the volume whose entries begin at place, and reports whether the request may be tried.
 func (n *Notebook) begin(place int, vol uint16, r *Request) bool {
 	if place < 0 || int(r.Tag) >= n.depth {
 		return true
@@ -212,15 +210,15 @@ func (n *Notebook) recall(x requestEntry) uint8 {
 	return 0
 }
 
-// end clears the note of a tag.
+// end clears the entry of a tag.
 func (n *Notebook) end(place int, tag uint16) {
 	if place >= 0 && int(tag) < n.depth {
 		n.live[place+int(tag)].op = 0
 	}
 }
 
-// clearLive clears the notes of an engine without counting a death against them. The requests will come
-// again, and those that already have deaths against them are carried.
+// clearLive clears the entries of an engine without counting a death against them. The requests will come again, and
+// those that already have deaths against them are carried.
 func (n *Notebook) clearLive() {
 	for i := range n.live {
 		if x := n.live[i]; x.op != 0 && x.deaths > 0 {
@@ -230,8 +228,8 @@ func (n *Notebook) clearLive() {
 	clear(n.live)
 }
 
-// noteShown notes what applications see of the volume with the index i. If the file has no room for that
-// volume, nothing is noted, and the next engine has only the journal to go by.
+// noteShown records what applications see of the volume with the index i. If the file has no room for that volume,
+// nothing is recorded, and the next engine has only the daemon's own journal.
 func (n *Notebook) noteShown(i int, vol uint16, is replication.Shown) {
 	if i >= len(n.shown) {
 		return
@@ -241,7 +239,7 @@ func (n *Notebook) noteShown(i int, vol uint16, is replication.Shown) {
 		return
 	}
 	if x.vol != vol {
-		if x.vol > vol && x.set == shownSet { // A volume was added before this one, whose note must exist at all times.
+		if x.vol > vol && x.set == shownSet { // A volume was added before this one, whose entry must exist at all times.
 			n.noteShown(i+1, x.vol, n.shownAt(i))
 		}
 		x.set = 0
@@ -275,7 +273,7 @@ func (n *Notebook) clearShownFrom(i int) {
 	n.copies.renew()
 }
 
-// noteDemotion marks the notes as those of a former Primary.
+// noteDemotion marks the entries as those of a former Primary.
 func (n *Notebook) noteDemotion() {
 	for i := range n.shown {
 		if x := &n.shown[i]; x.set == shownSet {
@@ -314,8 +312,8 @@ func (n *Notebook) shownAt(i int) replication.Shown {
 		Unstable: writes.unstable, WritesLost: writes.lost != 0, WroteAlone: writes.alone != 0, Added: writes.added != 0}
 }
 
-// noteCache notes whether the data of a volume are known to have lost no cache. If the file has no room for
-// another doubt, the next engine takes the cache for kept.
+// noteCache records whether a volume's disk is trusted to have lost no cache. If the file has no room for another
+// suspect cache, the next engine trusts that cache.
 func (n *Notebook) noteCache(x replication.CacheNote) {
 	entry := uint32(x.Vol) + 1
 	noted, free := slices.Index(n.doubted, entry), slices.Index(n.doubted, 0)
@@ -330,7 +328,7 @@ func (n *Notebook) noteCache(x replication.CacheNote) {
 	n.copies.renew()
 }
 
-// noteDoubts notes those of the caches that may have been lost.
+// noteSuspectCaches records those of the caches that may have been lost.
 func (n *Notebook) noteDoubts(caches []replication.CacheNote) {
 	for _, x := range caches {
 		if !x.Kept {
@@ -339,9 +337,9 @@ func (n *Notebook) noteDoubts(caches []replication.CacheNote) {
 	}
 }
 
-// DoubtedCaches returns the volumes whose last replication.CacheNote was not Kept. The cache of every other volume
-// that the last engine had is kept, also if that engine was of a version without such notes. Call it before an
-// engine is started with this notebook.
+// SuspectCaches returns the volumes whose last replication.CacheNote was not Trusted. The cache of every other volume
+// that the last engine had is trusted, even if that engine was of a version without such entries. Call it before an
+// engine is started with this journal.
 func (n *Notebook) DoubtedCaches() (vols []int) {
 	for _, entry := range n.doubted {
 		if entry != 0 {
@@ -351,7 +349,7 @@ func (n *Notebook) DoubtedCaches() (vols []int) {
 	return vols
 }
 
-// WasDamaged reports whether the notes of the last engine about its volumes were lost. Every cache is in doubt then.
+// WasDamaged reports whether the last engine's entries about its volumes were lost. Every cache is suspect then.
 func (n *Notebook) WasDamaged() bool { return n.copies.wereLost }
 
 // Close unmaps the file, and leaves its contents as they are. The engine must have ended.

@@ -6,26 +6,26 @@ import (
 	"os"
 )
 
-// noteCopies are two copies, each with a checksum, of what a Notebook says of the volumes. They are written one after the other,
-// so one is whole after a kill at any instant, and after damage to the other.
+// journalCopies are two checksummed copies of a RequestJournal's entries about the volumes. They are written one after
+// the other, so one is intact after a kill at any instant, and after damage to the other.
 //
-// They stand at the end of the file. A file that release 0.4 has stored has none, and its notes count as they are.
-// The notes of requests have no copy, because they change too often. A damaged one can at worst fail its own request.
+// The copies are at the end of the file. A file of release 0.4 has none, and its entries count as they are. The entries
+// of requests have no copy, because they change too often. A damaged one can at worst fail its own request.
 type noteCopies struct {
-	guarded  [2][]byte // The notes in their usual place.
-	both     []byte    // Each half has copyMark, the checksum of the notes, and the notes.
-	wereLost bool      // The file had copies, and neither was whole.
+	guarded  [2][]byte // The entries at their usual offsets.
+	both     []byte    // Each half has copyMark, the checksum of the entries, and the entries.
+	wereLost bool      // The file had copies, and neither was intact.
 }
 
 const (
-	copyMark = "urbdseal" // Files that are stored have this text.
+	copyMark = "urbdseal" // This text is part of the stored format.
 	copyHead = len(copyMark) + crc32.Size
 )
 
 // copiesSize returns the room that the copies of so many bytes take.
 func copiesSize(guarded int) int { return 2 * (copyHead + guarded) }
 
-// readCopies returns the notes of the first whole copy in a file, or nil.
+// readCopies returns the entries of the first intact copy in a file, or nil.
 func readCopies(f *os.File, guarded int) (notes []byte, areLost bool) {
 	both := make([]byte, copiesSize(guarded))
 	info, err := f.Stat()
@@ -47,7 +47,8 @@ func readCopies(f *os.File, guarded int) (notes []byte, areLost bool) {
 	return nil, areLost
 }
 
-// restore puts the notes of readCopies into their usual place. What is there counts only in a file that had no copies.
+// restore overwrites the entries with those from readCopies. The entries themselves are used only in a file that had no
+// copies.
 func (s *noteCopies) restore(notes []byte) {
 	switch {
 	case notes != nil:
@@ -59,12 +60,12 @@ func (s *noteCopies) restore(notes []byte) {
 	s.renew()
 }
 
-// renew follows each change of the guarded notes.
+// renew updates both copies. It is called after each change of the guarded entries.
 func (s *noteCopies) renew() {
 	sum := crc32.Update(crc32.ChecksumIEEE(s.guarded[0]), crc32.IEEETable, s.guarded[1])
 	for _, one := range [][]byte{s.both[:len(s.both)/2], s.both[len(s.both)/2:]} {
 		copy(one[copyHead+copy(one[copyHead:], s.guarded[0]):], s.guarded[1])
 		binary.LittleEndian.PutUint32(one[len(copyMark):], sum)
-		copy(one, copyMark) // It comes last, so that half of a first copy is no copy.
+		copy(one, copyMark) // The mark comes last, so that a half-written first copy is ignored.
 	}
 }

@@ -93,7 +93,7 @@ type sent [256]struct {
 	at    int64
 }
 
-// sends notes when a write goes out.
+// observeSent records when a write is sent.
 func (c *conn) sends(p *wire.Packet) {
 	switch p.Code {
 	case wire.PData, wire.PTrim, wire.PZeroes:
@@ -105,7 +105,7 @@ func (c *conn) sends(p *wire.Packet) {
 	}
 }
 
-// hears counts an acknowledgement of a write, and keeps what the peer says of itself.
+// observeReceived measures the latency of a write's acknowledgement, and records what the peer reports about itself.
 func (c *conn) hears(p *wire.Packet) {
 	switch p.Code {
 	case wire.PRecvAck, wire.PWriteAck, wire.PRSWriteAck, wire.PWriteAckInSync:

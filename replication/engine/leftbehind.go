@@ -6,7 +6,7 @@ import (
 	"github.com/urbd/urbd/replication"
 )
 
-// This file gives up a disk that the core leaves behind because it hangs, and helps the caller to bring it back.
+// This file gives up a disk that the core leaves behind because it hangs, and supports its later reattach.
 
 // leaveDisksBehind gives up the disks that the core names in its trace.
 func (e *Engine) leaveDisksBehind(trace []replication.Transition) {
@@ -32,8 +32,8 @@ func (e *Engine) DiskWasLeftBehind(ctx context.Context, vol uint16) (bool, error
 	return call(ctx, e, func(reply chan<- bool) { reply <- e.anyVolume(vol).hang.wasLeftBehind })
 }
 
-// AttachReturningDisk is AttachDisk for a disk that was left behind. No administrator watches the CmdAttach that
-// follows, so the disk is left behind again if it hangs meanwhile.
+// ReattachDisk is AttachDisk for a disk that was left behind. No administrator watches the CmdAttach that follows, so
+// the disk is left behind again if it hangs meanwhile.
 func (e *Engine) AttachReturningDisk(ctx context.Context, vol uint16, open OpenDisk) error {
 	return e.attachDisk(ctx, vol, open, true)
 }

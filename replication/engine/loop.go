@@ -149,7 +149,7 @@ func (e *Engine) carryOut(fx *replication.Effects) {
 	}
 }
 
-// noteForSuccessor writes into the notebook what applications see of the volumes, and what is known of the disks'
+// noteForSuccessor writes into the journal what applications see of the volumes, and what is known of the disks'
 // caches. It runs before any request is completed, and any packet is sent, that depends on this.
 func (e *Engine) noteForSuccessor(fx *replication.Effects) {
 	n := e.cfg.Notebook
@@ -174,7 +174,7 @@ func (e *Engine) noteForSuccessor(fx *replication.Effects) {
 		n.clearShownFrom(shown)
 	}
 	e.shown = shown
-	for i, x := range fx.Caches { // A doubt ends last, when the notes have what was concluded from it.
+	for i, x := range fx.Caches { // A cache is marked as trusted last, when the journal has the consequences of the suspicion.
 		if x.Kept && !slices.Contains(fx.Caches[i:], replication.CacheNote{Vol: x.Vol}) {
 			n.noteCache(x)
 		}

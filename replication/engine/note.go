@@ -9,13 +9,14 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file carries notes between the daemons of a resource. The core does not see them. A witness neither gets nor gives notes.
+// This file carries notes, which are small messages between the daemons of a resource. The core does not see them. A
+// witness neither sends nor receives notes.
 
 // ErrNoNotes says that a node is not connected, is a witness, or runs a program that takes no notes.
 var ErrNoNotes = errors.New("the node is not connected, is a witness, runs kernel DRBD, or speaks DRBD 8.4's protocol")
 
-// SendNote sends 1 to wire.MaxNote bytes to the Config.Note of a peer's engine. Notes arrive in order. Nobody tells the
-// sender if one is lost with its connection.
+// SendNote sends 1 to wire.MaxNote bytes to the Config.Note of a peer's engine. Notes arrive in order. A note may be
+// lost with its connection, and the sender is not told.
 func (e *Engine) SendNote(ctx context.Context, node uint8, note []byte) error {
 	if len(note) == 0 || len(note) > wire.MaxNote {
 		panic(fmt.Sprintf("engine: a note of %d bytes", len(note)))

@@ -7,16 +7,17 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file opens the region of a write's checksums on all disks while that write waits for our activity log. A peer would
-// otherwise begin only when the data arrive, and the write would wait for the peer's label too.
+// This file opens a checksum region on all disks while the write that needs it waits for our activity log. A peer would
+// otherwise open the region only when the data arrive, and the write would also wait for the peer's label.
 
-// TopicOpening is the first byte of the one note that engines take themselves. The volume follows in two bytes, and the
-// offset in eight. It is only a hint.
+// TopicOpening is the first byte of the only note that engines handle themselves. The volume follows in two bytes, and
+// the offset in eight. The note is only an optimisation, and may be lost.
 const TopicOpening = 6
 
 const openingBytes = 1 + 2 + 8
 
-// prepare tells the peers only of a region that was closed here, because theirs are open for the same writes as ours.
+// prepare opens the region of a coming write. It notifies the peers only if the region was closed here, because the
+// same writes open the regions on all disks.
 func (e *Engine) prepare(w replication.ComingWrite) {
 	if s := e.volume(w.Vol).sums; s == nil || !s.guard.Prepare(w.Sector.Bytes()) {
 		return

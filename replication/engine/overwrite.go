@@ -9,8 +9,8 @@ import (
 	"github.com/urbd/urbd/ublk/uring"
 )
 
-// This file holds a write of a resync back until the blocks that it would change are saved, if only a crash has marked
-// them (DiskIO.Guessed). To the core that is a slow disk.
+// This file delays a write of a resync until the crash-dirty blocks that it would change are saved (DiskIO.CrashDirty).
+// To the core that looks like a slow disk.
 
 // An Overwritten is a block that a resync is about to change.
 type Overwritten struct {
@@ -91,7 +91,7 @@ func (s *overwrites) read(w *overwrite) {
 	w.v.issue(id, &replication.DiskIO{Vol: w.io.Vol, Op: replication.OpRead, Sector: w.io.Sector + unit.SectorsOf(uint64(w.at)), Bytes: uint32(len(mem))}, mem)
 }
 
-// ended is told of each disk operation that the core does not wait for.
+// ended is called for each disk operation that the core does not wait for.
 func (s *overwrites) ended(id uint64, errno int32) {
 	w := s.reads[id]
 	if w == nil {
@@ -124,7 +124,7 @@ func (s *overwrites) ended(id uint64, errno int32) {
 	}()
 }
 
-// compare lists the guessed blocks of the last read that the write would change.
+// compare lists the crash-dirty blocks of the last read that the write would change.
 func (w *overwrite) compare() {
 	piece, at := replication.PieceSize(w.io.Bytes), w.at
 	for old := range slices.Chunk(w.part(), unit.BlockSize) {

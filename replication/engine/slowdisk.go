@@ -8,13 +8,14 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file tells the core what distinguishes a slow disk from a dead one: progress within a long operation, and read errors
-// that come late. The core forgets a disk's bad sectors at the detach, so the volume keeps them for a disk that comes back.
+// This file reports to the core what distinguishes a slow disk from a dead one: progress within a long operation, and
+// read errors that come late. The core forgets a disk's bad sectors at the detach, so the volume saves them for a
+// reattach.
 
 const (
 	// progressMattersAfter is the age in ns from which the parts of an operation are told to the core.
 	progressMattersAfter = 100e6
-	// mostKeptErrors keeps a disk whose whole queue has timed out from using up its budget of errors.
+	// maxSavedErrors keeps a disk whose whole queue has timed out from using up its error budget.
 	mostKeptErrors = 32
 )
 
@@ -31,7 +32,7 @@ func (v *volume) DiskProgress(id uint64) {
 func (v *volume) ReadFailed(id uint64, off, n uint64) {
 	s := look.Span{From: unit.SectorsOf(off), End: unit.SectorsOf(off + n)}
 	switch x := &v.e.ios.all[id]; {
-	case x.meta: // The read was for sums.
+	case x.meta: // The read was for checksums.
 	case x.lost != nil:
 		v.keepError(s)
 	case v.e.now-x.begun >= replication.SlowError:
@@ -45,8 +46,8 @@ func (v *volume) keepError(s look.Span) {
 	}
 }
 
-// keepListedErrors keeps what the core has listed of a disk that is about to be left behind. It leaves room for the errors
-// that are yet to come.
+// saveListedErrors saves the bad ranges that the core has listed for a disk that is about to be left behind. It leaves
+// room for the errors that are yet to come.
 func (v *volume) keepListedErrors() {
 	v.keptErrors = nil
 	for _, d := range v.e.status().Devices {
@@ -56,7 +57,8 @@ func (v *volume) keepListedErrors() {
 	}
 }
 
-// tellKeptErrors follows the attach of a disk that has come back. If that attach has failed, the core ignores them.
+// reportSavedErrors gives the saved errors to the core after a reattach. If the reattach has failed, the core ignores
+// them.
 func (v *volume) tellKeptErrors() {
 	for _, s := range v.keptErrors {
 		v.tellSlowError(s)

@@ -6,15 +6,15 @@ import (
 	"github.com/urbd/urbd/transport/tcpstate"
 )
 
-// This file notices disks and peers that are slow, and asks TCP whether the network is to blame. Only a slow
-// operation, the end of a connection or a question leads here.
+// This file detects slow disks and peers, and asks TCP whether the network is the cause. The code runs only for a slow
+// operation, at the end of a connection, or for a status request.
 
 const (
 	slowAfter = int64(time.Second) // An operation that takes so long is slow.
-	slowFor   = int64(time.Minute) // So long after the last slow operation, all of them are forgotten.
+	slowFor   = int64(time.Minute) // All slow operations are forgotten this long after the last one.
 )
 
-// Slowness tells of the slow operations of the last minute, and of those that came before them without a minute's gap.
+// Slowness describes the recent slow operations. It is reset after a minute without one.
 type Slowness struct {
 	// Times counts operations that followed each other. All that were in flight together count once, so that one
 	// hang is not taken for a disk that stays slow.
@@ -45,7 +45,7 @@ func (s *slowness) lately(now int64) Slowness {
 	return s.Slowness
 }
 
-// Network is what TCP knows of the way to a peer.
+// Network is the TCP state of the connection to a peer.
 type Network struct {
 	IsKnown       bool // It is false without a connection, unless the last one has just ended with its data stuck.
 	Data, Control tcpstate.State

@@ -15,7 +15,7 @@ import (
 // This file puts a checksum.Guard between a volume and its disk. An operation keeps its entry in ios while the Guard has it.
 
 const (
-	// asked is in the ID of a request that has no entry in ios, because the core knows nothing of it.
+	// asked is set in the ID of a request that has no entry in ios, because the core knows nothing of it.
 	asked = 1 << 63
 
 	mismatchToldEvery = int64(time.Second)
@@ -35,11 +35,11 @@ type storedSums struct {
 	stopped   []chan<- error
 	toldAt    int64       // When Config.Mismatch was last called.
 	isLackDue atomic.Bool // A goroutine is about to call Config.SumsLack.
-	isClosed  bool        // The disk is being let go, and the Guard has had its last chance to close regions.
+	isClosed  bool        // The disk is being detached, and the Guard has had its last chance to close regions.
 }
 
-// StartSums has all I/O of a volume's disk keep and check sums from now on. The stable superblock has the plan's seal before
-// any data are written.
+// StartChecksums makes all further I/O of a volume's disk update and verify checksums. The caller must store the plan's
+// epoch in the superblock before any data are written.
 func (e *Engine) StartSums(ctx context.Context, vol uint16, p checksum.Plan) error {
 	return e.runOnThread(ctx, func() error {
 		v := e.anyVolume(vol)
@@ -56,8 +56,8 @@ func (e *Engine) StartSums(ctx context.Context, vol uint16, p checksum.Plan) err
 	})
 }
 
-// StopSums ends the sums of a volume's disk, if it has any. Their seal has left the stable superblock. The area of the sums
-// is free when StopSums returns without an error.
+// StopChecksums turns off the checksums of a volume's disk, if it has any. The caller must have removed their epoch
+// from the stable superblock. Their area is free when StopChecksums returns without an error.
 func (e *Engine) StopSums(ctx context.Context, vol uint16) error {
 	err, failed := call(ctx, e, func(reply chan<- error) {
 		v := e.anyVolume(vol)
@@ -77,8 +77,9 @@ func (e *Engine) StopSums(ctx context.Context, vol uint16) error {
 	return errors.Join(err, failed)
 }
 
-// MoveSums moves the sums of a volume's disk to the area of a plan, which lies higher. The disk goes on checking meanwhile. The
-// stable superblock has no seal, and the caller stores that of the plan if there is no error.
+// MoveChecksums moves the checksums of a volume's disk to the area of a plan, which lies at a higher offset. Reads are
+// still verified meanwhile. The stable superblock must have no epoch during the move, and the caller stores the plan's
+// epoch after a success.
 func (e *Engine) MoveSums(ctx context.Context, vol uint16, to checksum.Plan) error {
 	err, failed := call(ctx, e, func(reply chan<- error) {
 		s := e.anyVolume(vol).sums
@@ -98,7 +99,7 @@ func (e *Engine) MoveSums(ctx context.Context, vol uint16, to checksum.Plan) err
 	return errors.Join(err, failed)
 }
 
-// SettleSums writes the sums of all disks while I/O goes on, so that little is left to do when a disk is let go.
+// SettleChecksums writes the cached checksums of all disks while I/O goes on, so that a later detach is quick.
 func (e *Engine) SettleSums(ctx context.Context) error {
 	settled, err := call(ctx, e, func(reply chan<- []chan struct{}) {
 		var all []chan struct{}
@@ -263,7 +264,7 @@ func (s *storedSums) Unlearnt() {
 // Now implements checksum.Host.
 func (s *storedSums) Now() int64 { return s.v.e.now }
 
-// end answers all who wait for the Guard.
+// end answers all callers that wait for the Guard.
 func (s *storedSums) end(err error) {
 	s.memory.leave()
 	for id := range s.askers {
@@ -290,7 +291,7 @@ func (e *Engine) tickSums() {
 	}
 }
 
-// closeRegions is called when a disk is about to be let go. The disk has I/O in flight until its regions are closed.
+// closeRegions is called before a detach. The disk has I/O in flight until its checksum regions are closed.
 func (v *volume) closeRegions() {
 	if s := v.sums; s != nil && !s.isClosed {
 		s.isClosed = true

@@ -2,12 +2,12 @@ package engine
 
 import "time"
 
-// This file works around a race in io_uring. Flushes and some other disk operations run on worker threads of the kernel.
-// An operation that is submitted just as an idle worker ends can be stranded: it stays queued until a worker looks at
-// the queue again. We have even the last idle worker end (uring.Ring.DismissIdleWorkers), so that might never happen.
-// The engine therefore gives the workers an empty operation whenever a disk operation takes long.
+// This file works around a race in io_uring. Flushes and some other disk operations run on worker threads of the
+// kernel. An operation that is submitted just as an idle worker ends can be stranded: it stays queued until a worker
+// checks the queue again. We let even the last idle worker end (uring.Ring.DismissIdleWorkers), so that might never
+// happen. The engine therefore gives the workers an empty operation whenever a disk operation takes long.
 //
-// Linux 6.12.115 mends the race, with "io_uring/io-wq: don't strand work when a worker exits".
+// Linux 6.12.115 fixes the race, with "io_uring/io-wq: don't strand work when a worker exits".
 
 // strandedAfter is the time in ns after which a disk operation may have been stranded.
 const strandedAfter = int64(time.Second)

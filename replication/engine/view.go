@@ -12,8 +12,8 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file has a frozen view as its owner sees it. viewkeep.go has what the engine's thread does for it, and
-// docs/internals/views.md says why the two together never give mixed data.
+// This file has the API of a view, which is a copy-on-write snapshot. viewkeep.go has what the engine's thread does for
+// it, and docs/internals/views.md says why the two together never give mixed data.
 
 const (
 	mostViews = 4
@@ -27,8 +27,9 @@ type ViewPlan struct {
 	NotesChanges bool  // The engine begins a new set of changes at the view's instant.
 }
 
-// A View hands its owner each block of a resource before that block is overwritten for the first time. The owner reads
-// all other blocks from the disks. Its methods may be called from any goroutine.
+// A View is a crash-consistent snapshot of all volumes of a resource at one instant. It hands its owner each block
+// before that block is overwritten for the first time. The owner reads all other blocks from the disks. The methods may
+// be called from any goroutine.
 type View struct {
 	Status  *replication.Status // It is of the view's instant, like Facts.
 	Facts   []replication.VolumeFacts
@@ -69,7 +70,7 @@ type OldBlocks struct {
 	Volume int // It is an index of View.Volumes.
 	Offset int64
 	Data   []byte
-	Sums   []byte // If it is not nil, some block has failed its checksum. It has the stored ones of all whole blocks.
+	Sums   []byte // The stored checksums of all whole blocks, if a block has failed its checksum. Otherwise it is nil.
 	buf    uint32
 }
 
@@ -95,7 +96,7 @@ func (e *Engine) OpenView(plan []ViewPlan) (*View, error) {
 	return view, nil
 }
 
-// freeze is the instant of a view.
+// freeze takes the snapshot, on the engine's thread.
 func (e *Engine) freeze(view *View, plan []ViewPlan, next []*grains.Set) error {
 	view.Status = e.core.Status()
 	if err := e.mayFreeze(view.Status.Devices, plan); err != nil {
@@ -195,7 +196,7 @@ func (view *View) Close() error {
 	return view.memory.close()
 }
 
-// NoteChanges has the engine add to a set each write to the disk that a volume has now.
+// NoteChanges makes the engine add each write to the present disk of a volume to the set changes.
 func (e *Engine) NoteChanges(ctx context.Context, vol uint16, changes *grains.Set) error {
 	return e.runOnThread(ctx, func() error {
 		e.anyVolume(vol).changes = changes
@@ -203,7 +204,8 @@ func (e *Engine) NoteChanges(ctx context.Context, vol uint16, changes *grains.Se
 	})
 }
 
-// LastChanges returns the set in which an engine that has ended in order has noted the changes of a volume, or nil.
+// LastChanges waits until the engine has ended, and returns the set of a volume's changes. It returns nil if there is
+// none, or if the engine has panicked.
 func (e *Engine) LastChanges(vol uint16) *grains.Set {
 	<-e.dead
 	for _, v := range e.vols {

@@ -7,14 +7,15 @@ import (
 	"github.com/urbd/urbd/replication/checksum"
 )
 
-// This file gives the owner of a view the stored checksums of its instant, because that owner reads past the Guard.
+// This file gives the owner of a view the stored checksums of the view's instant, because the owner's reads bypass the
+// Guard.
 
-// probeFrom is the size from which a range is first asked whether it has any sum. Such a range is mostly a hole.
+// probeFrom is the length from which a range is first probed for any checksum. Such a range is usually a hole.
 const probeFrom = 16 << 20
 
-// Sums returns the checksums of some whole blocks of the volume with an index, as checksum.At reads them. A block has none if
-// it has been written since the instant, and those at the end may be missing. So a sum is that of what the owner has read
-// from the disk at any time before.
+// Checksums returns the checksums of a range of whole blocks, in the form that checksum.At reads. index selects the
+// volume. A block has no checksum if it has been written since the instant, and the checksums at the end may be
+// missing. So each checksum matches what the owner has read from the disk at any earlier time.
 func (view *View) Sums(index int, offset int64, length uint32) (sums []byte) {
 	x := view.Volumes[index]
 	view.settleDoubts(x, uint64(offset), uint64(offset)+uint64(length))
@@ -31,7 +32,8 @@ func (view *View) Sums(index int, offset int64, length uint32) (sums []byte) {
 	return sums
 }
 
-// settleDoubts has the other disks asked about the blocks in doubt of a range, so that those get a sum.
+// resolveUnverified backfills the checksums of the unverified blocks in a range, by comparing them with the other
+// disks.
 func (view *View) settleDoubts(x *ViewVolume, from, end uint64) {
 	for region := from - from%checksum.RegionBytes; region < end; region += checksum.RegionBytes {
 		for pages := view.askSums(x, checksum.Request{Kind: checksum.Survey, Off: region}).Pages; pages != 0; pages &= pages - 1 {
@@ -65,7 +67,7 @@ func (view *View) askSums(x *ViewVolume, r checksum.Request) checksum.Result {
 	return result
 }
 
-// dropWritten makes the sums unknown of the blocks that have been written since the instant.
+// dropWritten clears the checksums of the blocks that have been written since the instant.
 func (x *ViewVolume) dropWritten(offset int64, sums []byte) {
 	for from, end := range x.written.Within(offset, offset+int64(len(sums))/checksum.SumBytes*checksum.BlockBytes) {
 		clear(sums[bytesOfSums(from-offset):bytesOfSums(end-offset)])
@@ -83,9 +85,9 @@ func (s *views) noteWrite(w *heldWrite) {
 	}
 }
 
-// readAsItIs follows a read of old blocks in which one has failed its sum. It fetches their sums, and reads them again past
-// the Guard, so that the view loses only that block. The owner may still get it from another disk. The write that waits may
-// well be its mend. The result is false if the view cannot go on.
+// readAsItIs handles a read of old blocks in which a block has failed its checksum. It fetches the stored checksums and
+// reads the blocks again without the Guard, so that the view loses only the corrupt block. The owner may still get that
+// block from another disk. The write that waits may well be its repair. The result is false if the view cannot go on.
 func (s *views) readAsItIs(r *oldRead) bool {
 	x := r.view.Volumes[r.Volume]
 	whole := uint32(len(r.Data)) &^ (checksum.BlockBytes - 1)

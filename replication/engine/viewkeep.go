@@ -12,26 +12,27 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file holds a write back until the open views have the blocks that it replaces. To the core that is a slow disk. A
-// view that would make the wait long fails, and the write goes on.
+// This file delays a write until the open views have copied the blocks that it replaces. To the core that looks like a
+// slow disk. A view that would delay a write for long fails, and the write goes on.
 
 const (
 	// longestHold is far below the time after which the core takes a disk for hung.
 	longestHold = int64(2 * time.Second)
 
-	// A check gives a strike to a view for whose memory a write waits, and otherwise takes one back. So an owner that is too
-	// slow can hold up writes for half of the time at most.
+	// At each check a view gets a strike if a write waits for its memory, and otherwise loses one. So an owner that is
+	// too slow can delay writes for at most half of the time.
 	viewCheckEvery = int64(100 * time.Millisecond)
 	mostStrikes    = 15
 )
 
-// views is the engine's state while it has a view, or what a view has left. Operations are known by their index in ios.
+// views is the engine's state while a view is open or still has reads in flight. Operations are known by their index in
+// ios.
 type views struct {
 	e       *Engine
 	all     []*View
 	held    map[uint64]*heldWrite
 	reads   map[uint64]*oldRead
-	due     []*heldWrite // These are to be looked at again.
+	due     []*heldWrite // These writes are to be checked again.
 	checkAt int64
 }
 
@@ -168,7 +169,7 @@ func (s *views) read(view *View, index int, from, end int64) bool {
 	return true
 }
 
-// ended is told of each disk operation that has ended.
+// ended is called for each disk operation that has ended.
 func (s *views) ended(id uint64, x *io, errno int32) {
 	if r := s.reads[id]; r != nil {
 		delete(s.reads, id)
@@ -259,7 +260,7 @@ func (view *View) fail(why error) {
 	view.e.box.self(func() {}) // The engine must not sleep before its next step.
 }
 
-// fail ends each view that has a volume, or all views for nil.
+// fail ends each view that contains the volume v, or all views if v is nil.
 func (s *views) fail(v *volume, why error) {
 	if s == nil {
 		return
@@ -296,7 +297,8 @@ func (s *views) dropWrites(v *volume) {
 // isReading reports whether an operation is a read of old blocks.
 func (s *views) isReading(id uint64) bool { return s != nil && s.reads[id] != nil }
 
-// loseTrack is called when a volume's data may change otherwise than by the writes that we see.
+// loseTrack fails a volume's views and drops its set of changes. It is called when the data may change without a write
+// that the engine sees.
 func (v *volume) loseTrack(why string) {
 	v.changes = nil
 	v.e.views.fail(v, fmt.Errorf("the disk of volume %d %s", v.vol, why))

@@ -18,13 +18,13 @@ type volume struct {
 	vol   uint16
 	queue Queue
 	disk  Disk
-	sums  *storedSums // It is nil if the disk keeps none.
+	sums  *storedSums // It is nil if the disk has no checksums.
 
 	queueErr error // The error with which the last queue ended.
 	owned    int   // How many requests are not answered yet.
 	last     int64 // When the last request came.
 	given    bool  // The queue's memory has been returned to the system since then.
-	place    int   // Where the volume's notes begin in the notebook.
+	place    int   // The index at which the volume's entries begin in the request journal.
 	drained  func(error)
 	idle     func() // Called when the disk has nothing in flight any more.
 	hang     hang
@@ -155,7 +155,7 @@ func (v *volume) wakeIfIdle() {
 	}
 }
 
-// wake has the function that waits for the disk run in the next turn.
+// wake schedules the function that waits for the disk for the next turn.
 func (v *volume) wake() {
 	if v.idle != nil {
 		v.e.box.self(v.idle)
@@ -188,7 +188,7 @@ func (v *volume) tell(x *io, errno int32) {
 	e.step()
 }
 
-// noteError follows an operation that the disk has failed.
+// noteError handles an operation that the disk has failed.
 func (v *volume) noteError(x *io, errno int32) {
 	v.loseTrack("has failed a request") // Its cache may have dropped earlier writes.
 	if x.flushes && v.sums != nil {

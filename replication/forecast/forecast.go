@@ -1,12 +1,12 @@
-// Package forecast lets a tool ask the core's rule of quorum about a situation that does not exist yet.
+// Package forecast lets a tool apply the core's quorum calculation to a planned configuration.
 package forecast
 
 import "github.com/urbd/urbd/replication/internal/quorum"
 
-// Node is what a node of the cluster counts for.
+// Node says how a node of the cluster is counted.
 type Node = quorum.Vote
 
-// What a node counts for.
+// These are the ways in which a node can be counted.
 const (
 	Ignored      = quorum.None            // It has no vote.
 	UpToDate     = quorum.UpToDate        // It is connected and has good data.

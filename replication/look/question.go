@@ -1,7 +1,7 @@
 package look
 
-// This file has what a disk's checksums and the core say to each other about a block in doubt, which is one that the disk
-// cannot vouch for. Unlike a look, a question holds no range, and asks one peer at a time.
+// This file has what a disk's checksums and the core say to each other about an unverified block, which is one that the
+// disk has no trusted checksum for. Unlike a comparison, a question locks no range, and asks one peer at a time.
 
 // QuestionBlocks is how many blocks of 4 KiB one question covers at most. A mask has a bit for each of them.
 const QuestionBlocks = 64
@@ -16,7 +16,7 @@ type Doubt struct {
 	Asked  uint32 // A bit for each node that has been asked about these blocks.
 }
 
-// Prospect says who can be asked next about a Doubt. Its masks are parts of the Doubt's.
+// Prospect says who can be asked next about Unverified blocks. Its masks are subsets of theirs.
 type Prospect struct {
 	Node   uint8
 	Counts uint64 // The copies of Node count for these blocks. If there are none, nobody is left to ask.
@@ -33,7 +33,7 @@ type Prospect struct {
 type Question struct {
 	ID uint64
 	Prospect
-	First     uint64 // As in the Doubt.
+	First     uint64 // As in Unverified.
 	WantsData bool   // It asks for the data instead.
 }
 

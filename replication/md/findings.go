@@ -6,9 +6,9 @@ import (
 	"slices"
 )
 
-// This file has the place at which urbd keeps the findings of a verify, and the seal. It consists of fields that DRBD
-// reserves: DRBD and older versions of urbd ignore what they read there, and write zeroes. The padding behind the last field
-// is not used, because blkid does not recognise a superblock that has anything but zeroes there.
+// This file stores the findings of a verify and the checksum epoch in fields that DRBD reserves. DRBD and older
+// versions of urbd ignore what they read there, and write zeroes. The padding behind the last field is not used,
+// because blkid does not recognise a superblock that has anything but zeroes there.
 
 const (
 	// Version 9 has 8 reserved bytes in the record of each peer. They lie in three sectors, of which a power cut may
@@ -16,7 +16,7 @@ const (
 	offPeerReserved   = 24
 	peerReservedBytes = 8
 	findingsBytes09   = MaxNodes*peerReservedBytes - crc32.Size
-	sealBytes         = peerReservedBytes // A seal takes the place in the first record, and the findings follow it.
+	sealBytes         = peerReservedBytes // A checksum epoch takes the field of the first record, and the findings follow it.
 
 	// Version 8 has a field of 8 bytes and one of 4, both in the first sector.
 	off8Reserved64  = 0x30
@@ -67,7 +67,7 @@ func (f *Findings) decode08(b []byte) {
 	copy(f[8:findingsBytes08], b[off8Reserved32:])
 }
 
-// encode08 stores nothing if the findings do not fit, because a part of them would mean something else.
+// encode08 stores nothing if the findings do not fit, because a truncated list would mean something else.
 func (f *Findings) encode08(b []byte) {
 	if slices.Max(f[findingsBytes08:]) == 0 {
 		copy(b[off8Reserved64:], f[:8])
@@ -82,8 +82,9 @@ func reservedOfPeer(b []byte, node int) []byte {
 // reserved09 are the reserved bytes of all peer records, in the order of the records.
 type reserved09 [MaxNodes * peerReservedBytes]byte
 
-// checksums returns the checksum that says that the bytes before it are findings, and the one that says that they are a
-// seal and findings. The two always differ, and neither is 0. urbd 0.4 knows only the first, so it ignores a seal.
+// checksums returns the two CRCs that can end the reserved bytes. plain says that the bytes before it are findings, and
+// withEpoch that they are a checksum epoch and findings. The two always differ, and neither is 0. urbd 0.4 knows only
+// plain, so it ignores bytes with an epoch.
 func (r reserved09) checksums() (plain, sealed uint32) {
 	plain = max(crc32.ChecksumIEEE(r[:findingsBytes09]), 1)
 	return plain, max(^plain, 1)

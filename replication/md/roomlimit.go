@@ -10,7 +10,8 @@ import (
 // zeroes there, and urbd 0.5 writes its findings anew. So the limit is still there only if no program has had the disk that
 // could have put data beyond it.
 
-// roomLimitBytes are a zero, which ends the findings, the limit, and a checksum, which tells it from a long list of findings.
+// The stored limit has three parts: a zero that ends the findings, the limit, and a checksum that distinguishes it from
+// a long list of findings.
 const (
 	offRoomLimitSum = 1 + 8
 	roomLimitBytes  = offRoomLimitSum + 4

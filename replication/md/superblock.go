@@ -74,8 +74,9 @@ type Superblock struct {
 	Findings Findings
 	Seal     Seal // Version 8 has none.
 
-	// RoomLimit is the most that the disk may offer to its volume. No volume has had what lies beyond, so that is zeroed before the
-	// limit rises. It is 0 for a disk that offers all its room as it is, as in DRBD. Version 8 has no limit.
+	// RoomLimit is the most that the disk may offer to its volume. The space beyond it has never belonged to a volume,
+	// and is zeroed before the limit rises. It is 0 for a disk that offers all its space as it is, as in DRBD. Version
+	// 8 has no limit.
 	RoomLimit unit.Sector
 	// HasSpareRoom says that the room beyond RoomLimit was there before the volume, on a disk whose data were kept. So it is
 	// zeroed only when a growth needs it, and not at an attach.

@@ -13,11 +13,11 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file gives lives with Options.Rot bad sectors, silent rot, and scrubs that meet all other troubles.
+// This file gives runs with Options.Corruption bad sectors, silent corruption, and scrubs that meet all other troubles.
 //
-// Only looks see the rot. Nothing can keep an application from reading it, or a resync from spreading it, so the judges
-// would have to excuse both. As it is, they go on demanding the true data of every disk. A mend that lets a rotten or an
-// older copy win writes that value for good, and is found like any lost write.
+// Only comparisons see the corruption. Without checksums nothing can keep an application from reading it, or a resync
+// from spreading it, so the checks would have to tolerate both. This way they still demand the true data of every disk.
+// A repair that lets a corrupt or an older copy win writes that value for good, and is found like any lost write.
 
 // In lives with Options.Checksums every read of a disk with checksums meets the rot: see checksumcheck.go.
 

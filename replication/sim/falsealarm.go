@@ -8,8 +8,8 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file has verifies find blocks that are equal. The disks of a life never rot, so its judges can still demand
-// equal data. They would see it if a resync took a block that it owes for one that was only found.
+// This file makes verifies report differences in blocks that are equal. No disk is really corrupted, so the checks can
+// still demand equal data. They would notice if a resync skipped a dirty block because it mistook it for a finding.
 
 // allowFalseAlarms turns false alarms on in every third life whose nodes all keep findings.
 func (w *World) allowFalseAlarms(seed uint64) {

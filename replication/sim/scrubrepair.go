@@ -15,9 +15,10 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file is the daemon's part in a mend. It runs the package mend itself, as a coroutine that sleeps during each look.
+// This file plays the daemon's part in the repair of a block. It runs the shipped package internal/scrub/repair, as a
+// coroutine that sleeps during each comparison.
 
-// replacement is the write of a look that is under way on a node.
+// replacement is the write of a comparison that is under way on a node.
 type replacement struct {
 	mem     []uint64
 	written func(errno int32)

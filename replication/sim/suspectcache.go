@@ -7,10 +7,11 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file knows which disks may have lost a cache that no Primary has judged yet (rule 34). Only such a disk gives a
-// Primary a reason to fail its flushes. The simulator works that out by itself, and does not ask the cores.
+// This file tracks the suspect disks: those that may have lost a cache, and that no Primary has evaluated yet (rule
+// 34). Only such a disk gives a Primary a reason to fail its flushes. The simulator works that out by itself, and does
+// not ask the cores.
 
-// trust is what is known of a disk's cache. A new disk is in doubt, because a node cannot tell its first boot from a
+// trust is what is known of a disk's cache. A new disk is suspect, because a node cannot tell its first boot from a
 // power cut.
 type trust struct {
 	isTrusted bool

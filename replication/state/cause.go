@@ -1,10 +1,10 @@
 package state
 
-// A Cause says why a state has changed, above all why a connection has ended or was refused. Whoever makes the
+// A Cause says why a state has changed, above all why a connection has ended or was refused. The code that makes the
 // change names the cause. Programs decide by the cause alone; the text that goes with it is only shown.
 //
-// The daemon tells causes to the tools, which may be of another release. So a number never
-// changes its meaning, and a reader must expect numbers that it does not know.
+// The daemon sends causes to the tools, which may be of another release. So a number never changes its meaning, and a
+// reader must expect numbers that it does not know.
 type Cause uint32
 
 // CauseNone means that no cause is named.
@@ -67,11 +67,11 @@ const (
 	CauseNobodyListens    Cause = 71 // ECONNREFUSED
 	CauseNoRouteToHost    Cause = 72 // EHOSTUNREACH
 	CauseNoRouteToNetwork Cause = 73 // ENETUNREACH
-	CauseNoAnswer         Cause = 74 // An attempt to connect has run into its time limit.
+	CauseNoAnswer         Cause = 74 // An attempt to connect has timed out.
 	CausePortInUse        Cause = 75 // EADDRINUSE
 	CauseAddressNotHere   Cause = 76 // EADDRNOTAVAIL
 	CauseTimeout          Cause = 77 // A connected peer has not done in time what we waited for.
-	CauseBitmapsStall     Cause = 78 // The exchange of bitmaps does not get on.
+	CauseBitmapsStall     Cause = 78 // The exchange of bitmaps makes no progress.
 	CauseProtocolError    Cause = 79 // The peer has sent something that is wrong, or that cannot be carried out.
 	CauseWrongBarrierAck  Cause = 80 // A barrier ack does not match the epoch that we sent.
 	CauseDiskError        Cause = 81 // Our disk has failed, and the peer must not count on what it has acknowledged.

@@ -40,7 +40,7 @@ func eventfd() (int, error) {
 
 var one = binary.NativeEndian.AppendUint64(nil, 1)
 
-// ring wakes whoever reads fd. It fails only when fd is closed: nobody is left.
+// ring wakes the reader of fd. It can only fail if fd is closed, and then nobody waits.
 func ring(fd int) { _, _ = unix.Write(fd, one) }
 
 func (b *bell) arm() {
@@ -54,7 +54,7 @@ func (b *bell) Complete(uring.Token, int32, uint32) {
 	b.rung()
 }
 
-// close takes the bell off the ring; it is not armed.
+// close takes the bell off the ring. The bell must not be armed.
 func (b *bell) close() error {
 	b.ring.Detach(b.kind)
 	return b.mem.Close()

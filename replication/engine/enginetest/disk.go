@@ -8,13 +8,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Disk is a backing device: data in memory, or none (Null). An operation is a
-// NOP on the ring, so it takes a turn of the loop, as the quickest disk would.
+// Disk is a fake backing device. Each operation is a NOP on the ring, so it takes one turn of the loop, as the fastest
+// disk would.
 type Disk struct {
-	Data  []byte            // Null where nil
+	Data  []byte            // If it is nil, the disk stores nothing.
 	Meta  []byte            // may be nil
-	Fail  func(op Op) int32 // nil, or the errno of an operation; on the engine's thread
-	Trace func(op Op)       // nil, or is told of every operation
+	Fail  func(op Op) int32 // If set, it returns the errno of each operation. It runs on the engine's thread.
+	Trace func(op Op)       // If set, it is called for each operation.
 	Hold  bool              // operations stay in flight until Release
 
 	ring   *uring.Ring
@@ -81,7 +81,7 @@ func (d *Disk) nop(i uint32) {
 	d.ring.SQE().Nop().SetToken(uring.MakeToken(d.kind, 0, 0, i))
 }
 
-// Release lets go what Hold held, on the engine's thread.
+// Release completes the operations that Hold has delayed. Call it on the engine's thread.
 func (d *Disk) Release() {
 	d.Hold = false
 	for _, i := range d.held {

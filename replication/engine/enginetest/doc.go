@@ -1,5 +1,3 @@
-// Package enginetest is what an engine needs of the world, as fakes: a block
-// device without ublk, a disk in memory or none at all, and a network of
-// streams in memory. Each is a handler on the engine's ring, as the real ones
-// are, so a test turns the same loop.
+// Package enginetest has fakes for an engine's interfaces: a block device without ublk, a disk in memory, and a network
+// in memory. Like the real implementations, each fake is a handler on the engine's ring, so a test runs the real loop.
 package enginetest

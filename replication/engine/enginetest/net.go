@@ -42,15 +42,15 @@ type port struct {
 	node uint8
 }
 
-// end is one side of a connection: what the other side sent to it.
+// end is one side of a connection. It buffers what the other side has sent.
 type end struct {
 	net    *Net
 	other  *end
 	bell   int // rings when something came
 	mu     sync.Mutex
 	in     [2][]byte // data, control
-	closed bool      // by the other side
-	gone   bool      // we are
+	closed bool      // The other side has closed the connection.
+	gone   bool      // This side has closed it.
 }
 
 // Dial is engine.Peers: it waits for the other side to dial too.
@@ -96,7 +96,7 @@ func (p *port) meet(ctx context.Context, node uint8) (*engine.Streams, error) {
 	delete(p.net.wants, mine)
 	select {
 	case s := <-c:
-		return s, nil // just now
+		return s, nil // The other side has dialed at the last moment.
 	default:
 		return nil, ctx.Err()
 	}
@@ -147,7 +147,7 @@ func (e *end) hangUp() {
 	}
 }
 
-// put appends to what came.
+// put lets f append to the received bytes of stream i.
 func (e *end) put(i int, f func([]byte) []byte) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -189,7 +189,7 @@ type link struct {
 	taken  [2][]byte // what came and was not parsed yet
 	packet wire.Packet
 	paused bool
-	sent   []uint64 // cookies whose turn has not come
+	sent   []uint64 // The cookies of packets for which Sent has not been called yet.
 	told   []uint64
 	nops   int
 	ending bool
@@ -238,7 +238,7 @@ func (l *link) nop() {
 	l.ring.SQE().Nop().SetToken(uring.MakeToken(l.kind, 0, 0, 0))
 }
 
-// Complete is uring.Handler: what was sent is through.
+// Complete implements uring.Handler. It reports the packets that were sent.
 func (l *link) Complete(uring.Token, int32, uint32) {
 	l.nops--
 	l.sent, l.told = l.told[:0], l.sent
@@ -253,7 +253,7 @@ func (l *link) Complete(uring.Token, int32, uint32) {
 	l.finish()
 }
 
-// rung takes what came.
+// rung takes the bytes that have arrived.
 func (l *link) rung() {
 	l.end.mu.Lock()
 	for i := range l.taken {
@@ -273,7 +273,7 @@ func (l *link) rung() {
 	}
 }
 
-// parse tells of whole packets, the control stream's first.
+// parse delivers all complete packets, those of the control stream first.
 func (l *link) parse() {
 	for _, s := range []wire.Stream{wire.Control, wire.Data} {
 		i := index(s)
@@ -289,8 +289,8 @@ func (l *link) parse() {
 	}
 }
 
-// next tells of the packet at the start of b and returns its length, or 0 where
-// there is none or no buffer for it.
+// next delivers the packet at the start of b, and returns its length. It returns 0 if the packet is incomplete, or if
+// there is no buffer for it.
 func (l *link) next(s wire.Stream, b []byte) int {
 	h, err := wire.DecodeHeader(b, l.level, s)
 	if errors.Is(err, wire.ErrShort) {
@@ -325,7 +325,7 @@ func (l *link) Drop(why string) { l.fail(replication.DownDropped, why) }
 // Stop is engine.Link: what was sent is with the peer already.
 func (l *link) Stop(why string) { l.Drop(why) }
 
-// fail begins the end.
+// fail begins to close the link.
 func (l *link) fail(r replication.Down, why string) {
 	if l.ending {
 		return

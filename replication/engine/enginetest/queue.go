@@ -16,9 +16,8 @@ import (
 // MaxIO is the largest request of a Queue, in bytes.
 const MaxIO = 128 << 10
 
-// Queue is a block device without ublk: tests are its users. Like ublk's, each
-// of its tags is either with the "kernel" or with the engine, and a commit is
-// one submission, whose completion delivers the tag's next request.
+// Queue is a fake block device, to which tests submit requests. As in ublk, each tag belongs either to the "kernel" or
+// to the engine. A commit is one submission, whose completion delivers the tag's next request.
 type Queue struct {
 	Tags  int
 	Given atomic.Int32 // how often its memory was given back
@@ -43,7 +42,7 @@ type tag struct {
 	call  *Call
 	bytes uint32
 	owned bool // by the engine
-	home  bool // committed, and the commit came back
+	home  bool // The tag is with the "kernel", and its commit has completed.
 }
 
 // Call is a request in flight.
@@ -51,7 +50,7 @@ type Call struct {
 	Op       replication.Op
 	Sector   unit.Sector
 	Data     []byte // a write's payload, or where a read's goes
-	Bytes    uint32 // where there are no data
+	Bytes    uint32 // The length of a request without data.
 	FUA      bool
 	MayUnmap bool
 	Done     func(errno int32) // on the engine's thread: it must not block
@@ -121,7 +120,7 @@ func (q *Queue) StopDev() {
 	ring(q.fd)
 }
 
-// rung looks for news from outside, on the engine's thread.
+// rung delivers new requests, on the engine's thread.
 func (q *Queue) rung() {
 	q.mu.Lock()
 	stopped := q.stopped
@@ -192,7 +191,7 @@ func (q *Queue) Complete(i uint16, errno int32) {
 	t.call.Done(errno)
 }
 
-// poison makes visible who still uses a buffer that is the kernel's again.
+// poison overwrites a buffer that belongs to the kernel again, so that a later use shows.
 func poison(b []byte) {
 	for i := range b {
 		b[i] = 0xdb
@@ -234,8 +233,8 @@ func (q *Queue) Close() error {
 	return errors.Join(q.bell.close(), q.mem.Close(), unix.Close(q.fd))
 }
 
-// Left returns the requests that an engine which has ended did not answer: a driver
-// delivers them again to the next one.
+// Left returns the requests that an engine has not answered before its end. A driver would deliver them to the next
+// engine.
 func (q *Queue) Left() []*Call {
 	left := append([]*Call(nil), q.waiting[q.first:]...)
 	for i := range q.tags {

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Stall is a disk that can hang: from Hang on it answers nothing, and does all of it
-// when it is told to go on, with what is in the memory then.
+// Stall is a disk that can hang. While Hang is set it answers nothing. GoOn then carries out all delayed operations,
+// with whatever their memory holds by that time.
 type Stall struct {
 	Lower engine.OpenDisk
 	Hang  atomic.Bool
@@ -124,11 +124,11 @@ func (s *Stall) Close() error {
 	return errors.Join(s.Disk.Close(), unix.Close(s.fd))
 }
 
-// Renew gives the requests of a Queue other memory than that which mem is of.
+// Renew moves the Queue's buffers to new memory, if mem lies in the present memory.
 func (q *Queue) Renew(mem []byte) error {
 	at := uintptr(unsafe.Pointer(unsafe.SliceData(mem))) - uintptr(q.mem.Addr())
 	if at >= uintptr(len(q.mem.Bytes())) {
-		return nil // it was done
+		return nil // The buffers have been moved already.
 	}
 	m, err := uring.NewMem(len(q.mem.Bytes()), uring.MemOptions{})
 	if err != nil {

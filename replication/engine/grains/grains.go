@@ -1,5 +1,5 @@
-// Package grains is a set of parts of a volume, with one bit for each grain. A grain is 4 KiB in a volume of up to
-// 256 GiB. In a larger one it grows up to 1 MiB, so that a set takes at most 8 MiB up to 64 TiB.
+// Package grains implements a bitmap of the changed parts of a volume, with one bit for each grain. A grain is 4 KiB in
+// a volume of up to 256 GiB. In a larger volume it grows up to 1 MiB, so that a set takes at most 8 MiB up to 64 TiB.
 package grains
 
 import (

@@ -1,15 +1,15 @@
-// Package badblocks remembers where one attached disk has failed to read. The list tells the shell what to mend, keeps a
-// resync from reading a bad block again and again, and is the disk's budget of errors.
+// Package badblocks lists the ranges that one attached disk has failed to read. The list tells the daemon what to
+// repair, keeps a resync from reading a bad block again and again, and counts errors against the disk's error budget.
 //
 // These invariants hold:
 //
 //  1. An entry is open from the failed read until a read of its whole range succeeds. Open entries do not overlap.
-//  2. A place counts once toward the budget, however often it fails while it is open. A single block goes on
-//     counting for a day. A larger range does not, because the kernel fails all requests that it has merged with a bad one.
+//  2. A range counts once toward the budget, however often it fails while it is open. A single block goes on counting
+//     for a day. A larger range does not, because the kernel fails all requests that it has merged with a bad one.
 //  3. The list has at most Budget entries.
-//  4. An open entry remembers the narrowest read of it that was slow to fail, so that a look need not repeat that read.
-//  5. All blocks of an extent that fail their checksums are one place. One misdirected write spoils hundreds of blocks
-//     of a disk that is healthy, and the checksums find each of them.
+//  4. An open entry remembers its smallest read that was slow to fail, so that a comparison need not repeat that read.
+//  5. All corrupt blocks of one extent count as one error. One misdirected write corrupts hundreds of blocks of a
+//     healthy disk, and the checksums find each of them.
 //
 // A List lives as long as its disk is attached. The package is pure. Times are nanoseconds on the caller's clock.
 package badblocks
@@ -21,7 +21,7 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// Budget is at how many places a disk may fail to read within a day.
+// Budget is the number of ranges that a disk may fail to read within a day.
 const Budget = 256
 
 const (
@@ -29,7 +29,7 @@ const (
 	rest = 10e9 // For this long a resync does not read a block again that has failed.
 )
 
-// List has the places of one disk. The zero value is an empty list.
+// List has the bad ranges of one disk. The zero value is an empty list.
 type List struct{ entries []entry }
 
 type entry struct {
@@ -50,7 +50,8 @@ func (e entry) isSlow() bool { return e.isOpen && e.slow != look.Span{} }
 
 func (e entry) counts(now int64) bool { return e.isOpen || e.isBlock && now-e.failedAt < day }
 
-// Fail notes a read that has failed, and reports whether the place is new. A read within an open entry narrows it down.
+// Fail records a read that has failed, and reports whether the range is new. A read within an open entry narrows that
+// entry.
 func (l *List) Fail(s look.Span, now int64) (isNew bool) { return l.add(s, false, now) }
 
 // Mismatch is Fail for a read in which a block has failed its checksum.
@@ -81,8 +82,9 @@ func (l *List) add(s look.Span, isRotten bool, now int64) (isNew bool) {
 	return true
 }
 
-// leastNeeded returns the entry that has to go from a full list. That is the oldest one whose place has a later entry, so
-// that rot in one extent does not push other places out. Otherwise it is the oldest that is closed, or the oldest of all.
+// leastNeeded returns the entry to evict from a full list. It prefers the oldest corrupt entry with a later one in the
+// same extent, so that corruption in one extent does not displace other errors. Otherwise it returns the oldest closed
+// entry, or the oldest of all.
 func (l *List) leastNeeded() int {
 	for i := range l.entries {
 		if l.hasLaterTwin(i, func(entry) bool { return true }) {
@@ -92,7 +94,8 @@ func (l *List) leastNeeded() int {
 	return max(slices.IndexFunc(l.entries, func(e entry) bool { return !e.isOpen }), 0)
 }
 
-// hasLaterTwin reports whether an entry is rot, and a later one that meets a condition is rot in the same extent.
+// hasLaterInSameExtent reports whether entry i is corrupt, and a later corrupt entry in the same extent meets a
+// condition.
 func (l *List) hasLaterTwin(i int, meets func(entry) bool) bool {
 	e := l.entries[i]
 	return e.isRotten && slices.ContainsFunc(l.entries[i+1:], func(later entry) bool {
@@ -114,7 +117,7 @@ func (l *List) WouldFailSlowly(s look.Span) bool {
 	return slices.ContainsFunc(l.entries, func(e entry) bool { return e.isSlow() && s.From <= e.slow.From && e.slow.End <= s.End })
 }
 
-// MayFailSlowly reports whether the range has a part of such a read.
+// MayFailSlowly reports whether the range overlaps an open entry that was slow to fail.
 func (l *List) MayFailSlowly(s look.Span) bool {
 	return slices.ContainsFunc(l.entries, func(e entry) bool { return e.isSlow() && e.overlaps(s) })
 }
@@ -132,7 +135,7 @@ func (l *List) Read(s look.Span) (hasClosed bool) {
 	return hasClosed
 }
 
-// Count returns how many places count toward the budget.
+// Count returns how many errors count toward the budget.
 func (l *List) Count(now int64) (n int) {
 	counts := func(e entry) bool { return e.counts(now) }
 	for i, e := range l.entries {

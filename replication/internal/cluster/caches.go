@@ -12,7 +12,7 @@ type Caches struct {
 	Self       nodes.Set
 	GoodBefore nodes.Set // The disks that were UpToDate before the change.
 	GoodNow    nodes.Set // The disks that are UpToDate after it.
-	Kept       nodes.Set // The disks whose data are not in doubt.
+	Kept       nodes.Set // The disks that are known to have lost no cache. The others are suspect.
 	Noted      nodes.Set // The disks that we have lost while they had answered writes that were not stable.
 
 	IsPrimary  bool // This is false while a new daemon has not resumed.
@@ -21,8 +21,8 @@ type Caches struct {
 
 // LosesWrites reports whether applications go on with data that may lack an answered write (rule 34).
 //
-// A Primary decides whose data applications get when disks arrive. After its daemon was replaced, the disks may
-// become good and overwrite each other without it, so it judges all of them when it is Primary again.
+// When disks arrive, a Primary decides which of them serves its applications. While its daemon is being replaced, the
+// disks may become UpToDate and overwrite each other without it. So it evaluates all disks when it is Primary again.
 func (c Caches) LosesWrites() bool {
 	arrived := c.GoodNow &^ c.GoodBefore
 	goesOnWithThem := c.GoodNow != 0 && (arrived == c.GoodNow || c.IsPromoted) // No disk has served applications meanwhile.
@@ -31,8 +31,9 @@ func (c Caches) LosesWrites() bool {
 	return goesOnWithThem && allAreInDoubt || servedAsTheyAre&c.Noted&^c.Kept != 0
 }
 
-// StillNoted returns the disks that keep their note (rule 34). A disk that arrives was flushed before the connect or
-// the attach, or by a resync. If it is in doubt, it keeps its note until a Primary has judged it.
+// StillUnflushed returns the disks that remain in LostUnflushed (rule 34). A disk that arrives was flushed before the
+// connect or the attach, or by a resync. A suspect disk nevertheless remains in the set until a Primary has evaluated
+// it.
 func (c Caches) StillNoted() nodes.Set {
 	arrived := c.GoodNow &^ c.GoodBefore
 	if !c.IsPrimary {
@@ -41,7 +42,7 @@ func (c Caches) StillNoted() nodes.Set {
 	return c.Noted &^ arrived
 }
 
-// EndsOwnDoubt reports whether the data of our own disk cease to be in doubt (rule 34).
+// TrustsOwnCache reports whether our own disk ceases to be suspect (rule 34).
 func (c Caches) EndsOwnDoubt() bool {
 	return c.GoodNow&c.Self != 0 && (c.IsPrimary || c.StillNoted() == 0)
 }
@@ -59,9 +60,9 @@ type DiskError struct {
 // KeepsDisk reports whether the disk stays in use. A failed flush counts as a power cut of the disk (rule 36).
 func (e DiskError) KeepsDisk() bool { return e.PassOn && !e.FlushFailed }
 
-// MarksInconsistent reports whether the meta data have to say that the disk is Inconsistent. Under a record a disk that
-// is given up needs no such mark, because the write is answered only in a generation that leaves it behind (rule 6).
-// The peer's disk may be failing too, and ours may then be the last good one.
+// MarksInconsistent reports whether the meta data have to say that the disk is Inconsistent. Under a record, a disk
+// that is detached needs no such mark, because the write is answered only in a new generation that the disk lacks (rule
+// 6). The peer's disk may be failing too, and ours may then be the last good one.
 func (e DiskError) MarksInconsistent() bool {
 	return e.Disk > state.Inconsistent && e.Lacks && (e.KeepsDisk() || e.HasGoodPeer && !e.Recorded)
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file has the invariants of rules 19 to 27 that one node can check by itself. They hold whenever the rules
-// have come to rest. The simulator checks them after each step.
+// This file has the invariants of the lower layer that one node can check by itself. They hold whenever no rule has
+// anything left to do. The simulator checks them after each step.
 
 // Volume describes a volume on a node of a cluster.
 type Volume struct {
@@ -20,7 +20,7 @@ type Volume struct {
 	Leads       bool // The node is Primary, and has announced data.
 	DiskIsShown bool // The disk has the generation that applications see.
 	Announcing  bool // Requests wait until the peers have said whether they follow.
-	Survives    bool // Requests wait until the servers have lost a second Primary too.
+	Survives    bool // Requests wait until the peers with disks have lost a second Primary too.
 
 	Stage         lineage.Stage
 	HoldsWrites   bool // No write is answered that some disk lacks.
@@ -32,7 +32,7 @@ type Volume struct {
 	PrimaryOutOfReach bool      // The cluster has a Primary that is not connected to the node.
 
 	Quorate   bool
-	Overtaken bool // An informant knows that the data which applications see are old.
+	Overtaken bool // A current voter knows that the data which applications see are stale.
 	Minority  bool // The node and its peers are no majority of the record's voters.
 
 	Members []Member
@@ -46,9 +46,9 @@ type Member struct {
 	Judged  state.Disk // The state that we give it.
 
 	Leads   bool // The peer is a Primary with data.
-	Strays  bool // The peer has answered our latest standing, and does not follow us.
+	Strays  bool // The peer has answered our latest status report, and does not follow us.
 	IsShown bool // Its disk has the generation that our applications see.
-	Excused bool // The peer has dropped out of DRBD's count.
+	Excused bool // The peer is excluded from DRBD's quorum count.
 }
 
 // Check returns an error if the volume breaks an invariant.

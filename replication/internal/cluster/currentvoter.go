@@ -7,8 +7,9 @@ import (
 
 // This file has what a node remembers of the generations that were in use, whether or not it has a disk.
 
-// Informant knows the newest settled generation (rule 26). A generation is settled when it is stable on all disks that
-// follow the Primary which began it.
+// CurrentVoter is a node's knowledge of the newest settled generation (rule 26). It keeps a quorum with that node from
+// promoting a stale disk. A generation is settled when it is stable on all disks that follow the Primary which began
+// it.
 type Informant struct {
 	Newest *uuid9.Said // That generation with its ancestors, or nil if none is known.
 }
@@ -18,19 +19,19 @@ func (w *Informant) IsNewest(gen uint64) bool {
 	return w.Newest != nil && uuid.Same(w.Newest.Current, gen)
 }
 
-// IsSuperseded reports whether gen is an ancestor of that generation.
+// IsSuperseded reports whether gen is an ancestor of the newest settled generation.
 func (w *Informant) IsSuperseded(gen uint64) bool {
 	return w.Newest != nil && !uuid.Same(gen, 0) && w.Newest.Stems(gen)
 }
 
-// IsSibling reports whether gen was begun after an ancestor of the newest generation, and led nowhere: the
-// cluster has gone on from that ancestor in another generation. The check value of a generation can fit one of the
-// many ancestors by chance, so a child of the newest generation is never taken for its sibling.
+// IsSibling reports whether gen is a dead end: it was begun after an ancestor of the newest generation, but the cluster
+// has continued from that ancestor in another generation. The check value of a generation can match one of the many
+// ancestors by chance, so a child of the newest generation never counts as its sibling.
 func (w *Informant) IsSibling(gen uint64) bool {
 	return w.Newest != nil && !w.IsNewest(gen) && w.Newest.NamesParentOf(gen) && !w.Newest.IsParentOf(gen)
 }
 
-// ContinuesIn reports whether descent is the informant's newest generation, or goes on from it.
+// ContinuesIn reports whether the given generation is the newest settled one, or descends from it.
 func (w *Informant) ContinuesIn(descent *uuid9.Said) bool {
 	return w.Newest == nil || w.IsNewest(descent.Current) || descent.Stems(w.Newest.Current)
 }

@@ -15,8 +15,8 @@ type Secondary struct {
 	Disk state.Disk
 
 	LacksShownData bool // The node is about to resume as Primary, and its applications have seen newer data.
-	Superseded     bool // A peer has a newer generation, or is the informant of one.
-	StaysExcused   bool // A node that has excused this disk may have gone on without it.
+	Superseded     bool // A peer has a newer generation, or knows of one.
+	StaysExcused   bool // A node that has excluded this disk from quorum may have written without it.
 	Rechecks       bool // The node was demoted without quorum, and a peer is about to confirm its data by a resync.
 
 	HasPrimary bool    // A Primary with data is connected.
@@ -31,7 +31,7 @@ type Secondary struct {
 // Primary describes how a Secondary's disk relates to a connected Primary.
 type Primary struct {
 	Followed       bool // The disk followed a Primary until now.
-	HasStamps      bool // The Primary sends its standing, by which we would hear of a gap in its writes.
+	HasStamps      bool // The Primary sends status reports, which would show a gap in its writes.
 	IsOneOfTwo     bool // Another Primary with data is connected too.
 	NamesPartner   bool // The Primary's last standing names another Primary, which may have been demoted since.
 	SameGeneration bool // The Primary's applications see the disk's generation.
@@ -49,7 +49,7 @@ type Verdict struct {
 	TakesStamp bool // The disk adopts the Primary's stamp.
 }
 
-// JudgeDisk returns the state of a Secondary's disk (rule 21). decided is false if no Primary is known, so that a
+// EvaluateDisk returns the state of a Secondary's disk (rule 21). decided is false if no Primary is known, so that a
 // Survey of the other disks has to decide.
 func JudgeDisk(s *Secondary) (v Verdict, decided bool) {
 	switch {
@@ -62,7 +62,7 @@ func JudgeDisk(s *Secondary) (v Verdict, decided bool) {
 	case s.Rechecks:
 		v = inDoubt(s.Disk, "this node was Primary without quorum")
 	case s.HasPrimary && !s.Primary.HasStamps && s.PrimaryOutOfReach && !s.PrimaryLost:
-		// A kernel does not say that a second Primary writes beside it, so its word cannot show what the disk misses.
+		// A kernel does not report that a second Primary writes beside it, so it cannot show what the disk misses.
 		v = Verdict{Disk: state.Outdated, Why: "a Primary writes that is not connected"}
 	case s.HasPrimary:
 		v = s.Primary.judge(s.Disk)
@@ -82,12 +82,12 @@ func JudgeDisk(s *Secondary) (v Verdict, decided bool) {
 	return v, true
 }
 
-// judge returns the state of a disk beside the Primary.
+// evaluate returns the state of a disk that is connected to the Primary.
 func (p *Primary) judge(disk state.Disk) Verdict {
 	follows := Verdict{Disk: state.UpToDate, Why: "the Primary has the same data", Follows: true}
 	missedNothing := p.SameGeneration && p.HasStamps && !p.AwaitsKernel
-	// The partner may have taken the disk to a later generation. Its demotion can overtake the standing in which this
-	// Primary says that it has that generation too.
+	// The other Primary may have taken the disk to a later generation. Its demotion can overtake the status report in
+	// which this Primary says that it has that generation too.
 	isAheadWithPartner := p.DiskIsAhead && p.NamesPartner
 	switch {
 	case p.Followed && (missedNothing || p.IsOneOfTwo || p.ByProposal || isAheadWithPartner):
@@ -213,9 +213,9 @@ func (p *PeerDisk) judgeAsPrimary() state.Disk {
 	return state.Outdated
 }
 
-// Rivalry describes two connected disks whose data may conflict.
+// Conflict describes two connected disks whose data may have diverged.
 type Rivalry struct {
-	Kin          uuid9.Kin // What our generation is to the peer's.
+	Kin          uuid9.Kin // How our generation relates to the peer's.
 	Ours, Theirs state.Disk
 	WeArePrimary bool
 	BothFollow   bool // Both nodes get the writes of the same Primaries, and only hear of a generation at different times.

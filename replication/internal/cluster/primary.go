@@ -6,7 +6,7 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file has a Primary without a good disk choose the data that its applications see.
+// This file decides which peer's data a Primary without a good disk shows to its applications.
 
 // Candidate describes the disk of a peer.
 type Candidate struct {
@@ -70,7 +70,7 @@ type Exposure struct {
 	IsNext       bool // The Primary's last record counts, and names this generation only as Next.
 	HasData      bool // This Primary or a second one has announced data.
 	IsInReach    bool // A consistent disk in reach has this generation.
-	IsRemembered bool // An informant calls the disks of the generation before it Outdated.
+	IsRemembered bool // A current voter calls the disks of the previous generation Outdated.
 }
 
 // GoesBack reports whether the Primary returns to the generation before the exposed one (rule 19). No write has been

@@ -15,7 +15,7 @@ import (
 // Source describes a peer that might give us a resync.
 type Source struct {
 	FailedBefore   bool // The last resync from it left blocks out.
-	Resting        bool // Our disk has failed a write just after a resync had made it good.
+	Resting        bool // Our disk has failed a write just after a resync had made it UpToDate, so the next resync is delayed.
 	Draining       bool // The writes of a former Primary are not yet stable here.
 	Stale          bool // It calls its disk UpToDate, but we know that the disk is Outdated.
 	Unproven       bool // It calls its disk UpToDate, but we are a Primary with an Inconsistent disk, and don't know yet that it follows us.
@@ -36,11 +36,12 @@ func (s Source) Declined() bool {
 	return failsAgain || s.Draining || s.Stale || s.Unproven || s.AheadOfPrimary || prefersOther
 }
 
-// Stopgap describes a peer whose data are better than ours, although they cannot make our disk UpToDate.
+// UnstableSource describes a peer whose data are better than ours, although a resync from it cannot make our disk
+// UpToDate.
 type Stopgap struct {
 	Outdated bool // The peer's disk is Outdated. Otherwise it follows a Primary that we don't reach.
 
-	KeepsPromise bool // Our disk is consistent, and the record counts on its generation.
+	KeepsPromise bool // Our disk is consistent, and the record relies on its generation.
 	HasBetter    bool // Another peer has a disk that is better than Outdated, or is newer than this peer's.
 	UndoesResync bool // Our disk has a part of newer data than the peer's, from a resync that was interrupted.
 	HasPassed    bool // We have had a single pass since we lost the Primary.
@@ -126,15 +127,15 @@ type Extent uint8
 // Each extent includes the ones before it.
 const (
 	MarkedBlocks  Extent = iota // Our bitmap reaches back to the peer's generation.
-	WrittenBlocks               // The peer is of day 0, and needs all blocks that were ever written.
+	WrittenBlocks               // The peer has the UUID of day 0, and needs all blocks that were ever written.
 	AllBlocks
 )
 
 // Target describes the disk to which we offer a resync.
 type Target struct {
 	Said         *uuid9.Said // Its generation, and that generation's ancestors.
-	TradesOffers bool        // It keeps bits for the generations that it has gone on from.
-	IsFirstDay   bool        // It is of day 0.
+	TradesOffers bool        // It keeps its dirty bits when it moves to a later generation.
+	IsFirstDay   bool        // It has the UUID of day 0.
 	HasSpareSlot bool        // We have a slot that marks all writes since day 0.
 	Resumes      bool        // We have offered this very disk all that it lacked, and it is in the middle of a resync.
 }

@@ -1,9 +1,9 @@
 package cluster
 
-// This file decides whether a disk was set back to an older image, and what becomes of it.
+// This file decides whether a disk was rolled back to an older image, and what becomes of such a disk.
 
-// Counts says which counts the tally of a disk has had. The first transaction after an attach leaps ahead, so the
-// counts between Found and First were left out.
+// Counts says which sequence numbers a disk's activity log has had. The first transaction after an attach leaps ahead,
+// so the numbers between Found and First were skipped.
 type Counts struct {
 	Found  uint64 // The count at the attach.
 	First  uint64 // The count of the first transaction since then, or 0.
@@ -13,11 +13,11 @@ type Counts struct {
 // Lack reports whether a peer has seen a transaction that the disk does not have (rule 35).
 func (c Counts) Lack(seen uint64) bool { return seen > c.Found && (seen < c.First || seen > c.Latest) }
 
-// SetBack describes our disk when a peer has found it out.
+// Rollback describes our disk when a peer has detected that it was rolled back.
 type SetBack struct {
 	InUse           bool // Applications use the volume on this node.
 	PeerDiscards    bool // That peer has --discard-my-data.
-	OtherGeneration bool // The disk has another generation than that peer saw it in.
+	OtherGeneration bool // The disk has another generation than the one in which that peer last saw it.
 	HasGoodPrimary  bool // A Primary with a good disk is connected.
 }
 
@@ -27,7 +27,8 @@ func (s SetBack) KeepsState() bool {
 	return s.InUse || s.PeerDiscards || s.OtherGeneration && !s.HasGoodPrimary
 }
 
-// KeepsConnection reports whether a connection goes on. What was decided over the others does not hold (rule 35).
+// KeepsConnection reports whether a connection stays up after the rollback was detected. The other connections are
+// dropped, because their handshakes relied on wrong data (rule 35).
 func (s SetBack) KeepsConnection(replicates, foundUsOut bool) bool {
 	return s.InUse && replicates && !foundUsOut
 }

@@ -6,15 +6,15 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file keeps the generations on one line when one of two Primaries is lost.
+// This file keeps the generations from forking when one of two Primaries is lost.
 
 // Proposal is the generation that one of two Primaries has last announced as its next one (rule 27).
 //
-// Such a Primary begins the generation only when all peers have answered. If it then loses a node that gets its
-// writes, it proposes another generation, or begins another one before it answers a write. It tells each node
-// that it has begun the generation before it sends any write of that generation. So a node that got the
-// Primary's writes and the proposal, but no word of the beginning, knows that the proposed generation contains
-// no answered write. That node may move to the generation as soon as it hears from any node that it was begun.
+// Such a Primary begins the generation only when all peers have answered. If it then loses a node that gets its writes,
+// it proposes another generation, or begins another one before it answers a write. It tells each node that it has begun
+// the generation before it sends any write of that generation. So a node that got the Primary's writes and the
+// proposal, but was not told of the beginning, knows that the proposed generation contains no answered write. That node
+// may move to the generation as soon as any node reports that it was begun.
 type Proposal struct {
 	Next, After uint64 // The proposed generation, and the one that it follows.
 
@@ -46,7 +46,8 @@ func (p *Proposal) Led(from, to uint64) bool {
 }
 
 // Survivor describes a Primary with data whose peers have all answered. After the loss of a second Primary, each disk
-// may have got a different part of that Primary's last writes, and has a stamp of its own.
+// may have got a different part of that Primary's last writes, and has a stamp of its own. A server is a peer whose
+// disk the survivor uses.
 type Survivor struct {
 	HasGoodDisk  bool
 	Waiting      bool // It is waiting for its servers to lose the other Primary too.

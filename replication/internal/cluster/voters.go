@@ -7,11 +7,11 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file decides what each node counts for when it is about quorum. Package quorum does the counting.
+// This file decides how each node is counted for quorum. Package quorum does the counting.
 
-// OwnVote returns what our own node counts for (rule 24). client says that it is meant to have no disk.
-// Such a node counts as a client as soon as it begins to detach, because its disk would otherwise raise the
-// minimum redundancy for that moment.
+// OwnVote returns how our own node is counted (rule 24). client says that it is meant to have no disk. Such a node
+// counts as a client as soon as it begins to detach, because its disk would otherwise raise the minimum redundancy for
+// that moment.
 func OwnVote(disk state.Disk, client bool) quorum.Vote {
 	switch {
 	case disk == state.UpToDate:
@@ -29,7 +29,7 @@ type Voter struct {
 	Barred bool // The options keep it out of the count.
 	Client bool // It is meant to have no disk.
 	There  bool
-	Disk   state.Disk // It counts only with There.
+	Disk   state.Disk // It is valid only with IsPresent.
 
 	// These fields count only for a node that is away.
 	Newcomer   bool // It has never been met, and is no voter of the record.
@@ -37,8 +37,8 @@ type Voter struct {
 	Quorumless bool // It had lost quorum before we did, or the record has dropped it.
 }
 
-// Vote returns what the peer counts for (rule 24). With a minimum redundancy, a node without quorum keeps counting,
-// because fewer copies would do otherwise.
+// Vote returns how the peer is counted (rule 24). With a minimum redundancy, a node without quorum is still counted,
+// because otherwise fewer copies would be enough.
 func (v Voter) Vote(conf quorum.Conf) quorum.Vote {
 	switch {
 	case v.Barred:
@@ -65,13 +65,13 @@ func (v Voter) Vote(conf quorum.Conf) quorum.Vote {
 type Departure struct {
 	InOrder     bool       // The nodes had agreed on the disconnect.
 	Disk        state.Disk // The peer's disk before it.
-	NeedsPledge bool       // The resource has quorum, and the peer is able to store a pledge.
+	NeedsPledge bool       // The resource has quorum, and the peer can store Outdated before it leaves.
 	Pledged     bool       // The peer has stored that its disk is not UpToDate.
 	LeftPrimary bool       // We are Primary, and the peer was not.
 }
 
-// Excuses reports whether the peer drops out of the count (rule 24). Where no pledge is asked for, the states decide,
-// as in DRBD.
+// Excludes reports whether the peer is excluded from the quorum count (rule 24). If the peer need not store Outdated
+// first, the states decide, as in DRBD.
 func (d Departure) Excuses() bool {
 	switch {
 	case !d.InOrder || d.Disk < state.Inconsistent:
@@ -88,17 +88,17 @@ type Electorate struct {
 	Present nodes.Set // The Primary and the peers that it replicates with.
 	Disks   nodes.Set // The nodes that are meant to have a disk.
 	Leaving nodes.Set // The nodes that are about to leave in order.
-	LeftOut nodes.Set // The absent nodes that DRBD's count does without.
+	LeftOut nodes.Set // The absent nodes that are excluded from DRBD's count.
 }
 
 // Staying returns the disks that remain when the leaving nodes have gone.
 func (e Electorate) Staying() nodes.Set { return e.Present & e.Disks &^ e.Leaving }
 
-// Spare returns the nodes that are not to be voters, so that the Primary can go on wherever DRBD's count lets it
-// (rule 25). quorate says whether that count gives quorum to the disks that stay.
+// Spare returns the nodes that should not be voters, so that the Primary keeps its majority wherever DRBD's count gives
+// it quorum (rule 25). quorate says whether that count gives quorum to the disks that stay.
 //
 // A node that is leaving is never made a voter. The only other nodes that are dropped are absent, and cannot be made
-// voters either. So no record takes back what the one before it has done, and the changes come to an end.
+// voters either. So no record undoes the change of the previous one, and the changes come to an end.
 func (e Electorate) Spare(quorate bool) nodes.Set {
 	return e.Leaving&^e.Voters | e.dropped(quorate)
 }

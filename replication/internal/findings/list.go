@@ -170,7 +170,8 @@ func (l *List) IsChosen(peer int, asSource bool) bool {
 // Parted notes that the peer is not in sync with us.
 func (l *List) Parted(peer int) { l.apart |= nodes.Of(peer) }
 
-// InSync notes that the peer is in sync with us. If it has parted since a choice was made, that choice is used up.
+// InSync notes that the peer is in sync with us. If it was out of sync since a direction was chosen, that choice
+// expires.
 func (l *List) InSync(peer int) {
 	over := l.apart & nodes.Of(peer)
 	l.asSource, l.asTarget = l.asSource&^over, l.asTarget&^over

@@ -1,16 +1,17 @@
-// Package guessed tells, for one attached disk, which bits of the bitmap are only a guess. After a crash all extents of
-// the activity log are marked, although few of their blocks were being written. If the copies of such a block differ,
-// one of them may have rotted, so a resync must not overwrite the other without saving it.
+// Package crashdirty tracks, for one attached disk, which bits of the bitmap are set only because of a crash. After a
+// crash all extents of the activity log are marked, although few of their blocks were being written. If the copies of
+// such a crash-dirty block differ, one of them may be corrupt, so a resync must save the other before it overwrites it.
 //
-// The bitmap does not say where a bit came from, and another program may have applied the log. So the guesses are
-// recognised by their shape, and these invariants hold:
+// The bitmap does not say where a bit came from, and another program may have applied the log. So crash-dirty blocks
+// are recognised by their pattern, and these invariants hold:
 //
-//  1. Only a crash leaves guesses, and an attach finds them. They are the extents that look as if they were marked as a whole.
-//     While those last, an extent joins them if it has a block that the disk sends without a checksum's word.
-//  2. A block stops being a guess when it is known to have been written. What is not known for certain stays a guess.
-//  3. A peer's bitmap names written blocks only until ours may have been merged into it.
+//  1. Only a crash leaves crash-dirty extents, and an attach finds them: they look as if they were marked as a whole.
+//     As long as any extent is crash-dirty, another one is added when this disk sends one of its blocks unverified.
+//  2. A block ceases to be crash-dirty when it is known to have been written. If that is uncertain, it stays so.
+//  3. A bit in a peer's bitmap proves a write only until our own bitmap may have been merged into that bitmap.
 //
-// A wrong guess costs a read and a saved block. No bit and no write depends on this package.
+// A block that is wrongly taken for crash-dirty costs a read and a saved copy. No bit and no write depends on this
+// package.
 //
 // Marks live as long as their disk is attached. The package is pure.
 package guessed
@@ -25,7 +26,7 @@ import (
 
 const (
 	extentBits = unit.Bit(unit.SectorsPerExtent / unit.SectorsPerBit)
-	// mostWritten is in how many extents of a slot the written blocks are remembered. They take 2 MiB.
+	// maxWritten is the number of extents per slot for which written blocks are tracked. They take 2 MiB.
 	mostWritten = 16384
 )
 
@@ -36,11 +37,11 @@ type Bitmap interface {
 	Count(first, end unit.Bit) uint64
 }
 
-// Marks has the guesses of one disk. The zero value has none.
+// Marks has the crash-dirty blocks of one disk. The zero value has none.
 type Marks struct {
 	hasCrashed bool
-	isWhole    bool // The disk is not a target.
-	isShared   bool // A peer's bitmap may have our guesses.
+	isWhole    bool // The disk is not the target of a resync.
+	isShared   bool // A peer's bitmap may contain our crash-dirty bits.
 	slots      map[int]*slot
 }
 
@@ -51,17 +52,17 @@ type slot struct {
 	written map[unit.Bit]*[extentBits / 64]uint64
 }
 
-// AtAttach returns the marks of a disk whose superblock has these flags. PRIMARY_IND does not outlast the first attach
-// after a crash, and a disk is not consistent while it is a target, so other flags mean that a resync may have begun.
+// AtAttach returns the marks of a disk whose superblock has these flags. PRIMARY_IND lasts only until the first attach
+// after a crash, and a resync target is not consistent. So unless both flags are set, a resync may have begun already.
 func AtAttach(f md.Flags) Marks {
 	const first = md.PrimaryInd | md.Consistent
 	return Marks{hasCrashed: f&(md.PrimaryInd|md.CrashedPrimary) != 0, isWhole: f&md.Consistent != 0, isShared: f&first != first}
 }
 
-// Find looks for the guesses in a slot of so many bits.
+// Find searches a slot with the given number of bits for crash-dirty extents.
 //
-// The flags of a Secondary tell of its crash only at the first attach. mayBeOfSecondary says that the bits look like those of
-// such a crash: they count from no generation, as those of a write that a peer has missed would.
+// The flags of a Secondary show its crash only at the first attach. mayBeOfSecondary says that the bits look like those
+// of such a crash: they have no bitmap UUID, whereas the bits of a missed write would have one.
 func (m *Marks) Find(index int, b Bitmap, bits unit.Bit, mayBeOfSecondary bool) {
 	if !m.hasCrashed && !(mayBeOfSecondary && m.isWhole) {
 		return
@@ -101,8 +102,8 @@ func (s *slot) from(bit unit.Bit) []run {
 	return s.runs[sort.Search(len(s.runs), func(i int) bool { return s.runs[i].end > bit }):]
 }
 
-// Doubt makes guesses of the extents of a range, if the slot has others. The crash of the peer may have marked them, and the peer may
-// have forgotten that.
+// AddExtents makes the extents of a range crash-dirty, if the slot has any such extent. A crash of the peer may have
+// marked them, and the peer may have forgotten that.
 func (m *Marks) Doubt(index int, first, end unit.Bit) {
 	s := m.slots[index]
 	for at := first - first%extentBits; s != nil && at < end; at += extentBits {
@@ -112,10 +113,10 @@ func (m *Marks) Doubt(index int, first, end unit.Bit) {
 	}
 }
 
-// Any reports whether a slot may have guesses.
+// Any reports whether a slot may have crash-dirty blocks.
 func (m *Marks) Any(index int) bool { return m.slots[index] != nil }
 
-// Has reports whether a range of a slot has a guess.
+// Has reports whether a range of a slot has a crash-dirty block.
 func (m *Marks) Has(index int, first, end unit.Bit) bool {
 	s := m.slots[index]
 	if s == nil {
@@ -171,5 +172,5 @@ func (m *Marks) MarkedByPeer(index int, first, end unit.Bit) {
 // Share is called before our bitmap is sent to any peer.
 func (m *Marks) Share() { m.isShared = true }
 
-// Forget ends the guesses of a slot, because the two disks are equal.
+// Forget drops the crash-dirty blocks of a slot, because the two disks are equal.
 func (m *Marks) Forget(index int) { delete(m.slots, index) }

@@ -13,7 +13,7 @@ const (
 	Request                    // A resync target's request that the source has not answered yet.
 	Read                       // A read for a peer's application. No other request waits for it.
 	Verify                     // A block of an online verify, from request to result. Our applications wait for it.
-	Look                       // A range that is being read on all disks. Our applications wait for it.
+	Look                       // A range that a comparison reads on all disks. Our applications wait for it.
 	Any       = Write | PeerWrite | Resync | Request | Verify | Look
 )
 

@@ -6,7 +6,7 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file follows what a kernel decides.
+// This file tracks the decisions that a kernel makes without announcing them.
 
 // Direction is the direction of a resync between us and the peer.
 type Direction uint8

@@ -9,10 +9,10 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file puts a kernel's standing together, and has the rules for resyncs that take the place of those which
-// compare stamps.
+// This file builds a status report on behalf of a kernel. It also has the resync rules that replace those which compare
+// stamps.
 
-// Said is what a peer has said of a volume in packets other than a standing.
+// Observed is what a peer has said about a volume in DRBD's own packets.
 type Said struct {
 	Node     uint8
 	Role     state.Role
@@ -27,14 +27,14 @@ type Said struct {
 	IsSource bool        // We are the target of a resync from the peer.
 }
 
-// Bare returns a standing that claims nothing but the disk and its generation. Its stamp is equal to no other,
-// and it counts as having bits toward us.
+// BareReport returns a status report that claims nothing but the disk state and the generation. Its stamp equals no
+// other, and it counts as having bits toward us.
 func (s *Said) Bare() standing.Standing {
 	return standing.Standing{Disk: s.Disk, Gen: s.Gen, Shown: s.Shown, Size: s.Size, Stamp: standing.Stamp{Line: ^uint64(s.Node)}, Flags: standing.Dirty}
 }
 
-// Standing returns the standing that the kernel would send. It has always answered our last one, and is always
-// Firm, because a kernel stores its state before it tells it. A Primary's dagtag is the position of its stamp.
+// Report returns the status report that the kernel would send. It always echoes our last report, and is always Durable,
+// because a kernel stores its state before it announces it. A Primary's dagtag is the position of its stamp.
 func (m *Mirror) Standing(said *Said) standing.Standing {
 	s := said.Bare()
 	if m.lostItsPrimary && (m.Resync == FromPeer || said.IsSource) {
@@ -52,13 +52,14 @@ func (m *Mirror) Standing(said *Said) standing.Standing {
 	return s
 }
 
-// AwaitsOffer reports whether we have to offer the kernel a resync. kin is what our generation is to the kernel's.
+// AwaitsOffer reports whether we have to offer the kernel a resync. relation is how our generation relates to the
+// kernel's.
 func (m *Mirror) AwaitsOffer(ourDisk state.Disk, kin uuid9.Kin) bool {
 	return m.Resync == ToPeer && ourDisk == state.UpToDate && kin != uuid9.Older
 }
 
-// Gives is standing.Gives with the kernel as the source. Between whole disks of one generation only the kernel's own
-// decision shows that it has more.
+// ShouldResync is peerreport.ShouldResync with the kernel as the source. Between consistent disks of one generation,
+// only the kernel's own decision shows that it has more writes.
 func (m *Mirror) Gives(theirs, mine *standing.Standing, kin uuid9.Kin) bool {
 	if kin == uuid9.Same && mine.Disk > state.Inconsistent {
 		return m.WillSyncUs() && standing.Serves(theirs, mine)
@@ -73,8 +74,8 @@ type Marks struct {
 	Pending          bool   // We have writes of a third node, and do not know yet whether the kernel has them.
 }
 
-// Forgets is standing.Forgets toward a kernel: it reports whether we may drop our bits. theirs has the state that
-// we judge the kernel's disk to be in.
+// MayClearBits is peerreport.MayClearBits toward a kernel. theirs has the state that we have given to the kernel's
+// disk.
 func (m *Mirror) Forgets(mine, theirs *standing.Standing, marks Marks) bool {
 	sameData := min(mine.Disk, theirs.Disk) == state.UpToDate && uuid.Same(mine.Gen, theirs.Gen)
 	accountedFor := !marks.Pending || mine.IsSureOf(marks.Last)

@@ -8,21 +8,21 @@ import (
 
 // This file decides when two UpToDate disks of one generation may differ, and which way the blocks are copied then.
 
-// doubts is the part of a Mirror that these decisions need. Times are in ns.
+// suspicions is the part of a Mirror that these decisions need. Times are in ns.
 type doubts struct {
-	copies    int       // How often the kernel has granted a resync that settles a doubt.
+	copies    int       // How often the kernel has granted a resync that resolves a suspicion.
 	refusals  int       // How often it has refused one since.
 	asked     Direction // The direction of the last of those requests, while it is unanswered.
 	copiedAt  int64     // When the kernel last granted such a request, or 0.
 	notBefore int64     // We make no request before this time.
-	source    nodes.Set // Until then this source of our last resync may still say that the kernel is equal to it.
-	lapses    bool      // If that source keeps its good disk until then, our doubt ends without its word.
+	source    nodes.Set // The source of our last resync. Until notBefore it may still confirm that the kernel is equal to it.
+	lapses    bool      // If that source stays UpToDate until notBefore, our suspicion ends without a confirmation.
 
 	// These describe the last resync from the kernel.
 	wasAgreed bool      // A node has asked for it. It does not follow from a comparison of the disks.
 	named     nodes.Set // The nodes that the kernel has named in P_PEERS_IN_SYNC.
 
-	trustAt         int64 // When our doubt ends if the kernel and we go on following one Primary, or 0.
+	trustAt         int64 // When our suspicion ends if the kernel and we go on following one Primary, or 0.
 	missedMeanwhile bool  // The kernel has missed a write since trustAt was set.
 
 	missedLastWrite bool // The kernel lacks the last write of a third node, and has not been synchronised since.
@@ -34,20 +34,20 @@ type doubts struct {
 }
 
 const (
-	// mostAsks limits the granted requests on one connection, and the refused ones in a row. In a ring of four or more
-	// nodes no source reaches all peers of its target, so each resync leaves a doubt for the next one. At the limit the
-	// bits stay set until the next connection.
+	// maxRequests limits the granted requests on one connection, and the refused ones in a row. In a ring of four or
+	// more nodes no source reaches all peers of its target, so each resync leaves a suspicion that needs another
+	// resync. At the limit the bits stay set until the next connection.
 	mostAsks = 16
 
-	// A doubt that comes back within this time after we have settled it shows that blocks are being passed round.
+	// A suspicion that returns within this time after its resync shows that blocks are being copied in a circle.
 	circleTime = 60e9
 
 	firstPause = 1e8  // How long we wait after a refusal. It doubles with each refusal in a row.
-	settleTime = 10e9 // How long a source gets to begin the resyncs that settle its own doubts.
+	settleTime = 10e9 // How long a source gets to begin the resyncs that resolve its own suspicions.
 	wordDelay  = 1e9  // How long after a resync we wait for the source's last P_PEERS_IN_SYNC.
 )
 
-// Remedy returns the direction of the resync that we ask for to settle a doubt, or NoResync if we have to wait.
+// Remedy returns the direction of the resync that we request to resolve a suspicion, or NoResync if we have to wait.
 func (m *Mirror) Remedy(b *Between, now int64) Direction {
 	mayAsk := m.asked == NoResync && max(m.copies, m.refusals) < mostAsks && now >= m.notBefore
 	if !mayAsk || m.Resync != NoResync {
@@ -62,11 +62,12 @@ type Between struct {
 	PeerIsLower  bool // The kernel's node-id is lower than ours.
 }
 
-// DirectionBetween returns the way in which blocks may be copied between two UpToDate disks. A Primary with a good disk is
-// the only source for its peers, so nothing is copied between two of its followers.
+// DirectionBetween returns the direction in which blocks may be copied between two UpToDate disks. A Primary with a
+// good disk is the only source for its peers, so nothing is copied between two of its followers.
 //
-// Without such a Primary we pass our blocks on, because an administrator may have chosen them. Other nodes may be passing
-// theirs on at the same time. If the doubt comes back, the lower node-id is therefore the source, which ends any circle.
+// Without such a Primary we pass our blocks on, because an administrator may have chosen them. Other nodes may be
+// passing theirs on at the same time. If the suspicion returns, the lower node-id is therefore the source, which breaks
+// any circle.
 func (m *Mirror) DirectionBetween(b *Between, now int64) Direction {
 	mine, theirs := &b.Mine, &b.Theirs
 	isBack := m.copiedAt != 0 && now-m.copiedAt < circleTime
@@ -85,7 +86,7 @@ func (m *Mirror) DirectionBetween(b *Between, now int64) Direction {
 	return ToPeer
 }
 
-// BeginAsking notes that we ask for that resync.
+// BeginAsking notes that we request a resync in the direction d.
 func (m *Mirror) BeginAsking(d Direction) { m.asked = d }
 
 // Asked returns the direction of our unanswered request, or NoResync.
@@ -145,27 +146,27 @@ type ResyncEnd struct {
 	ThirdWrites     bool // A third node is Primary. The source may then name no node at all.
 }
 
-// Doubt says whether our disk may differ from that of a third kernel after a resync.
+// Suspicion says whether our disk may differ from that of a third kernel after a resync.
 type Doubt uint8
 
 // These are the results of Mirror.DoubtAfter.
 const (
 	NoDoubt          Doubt = iota
-	DoubtUnlessNamed       // We are as equal to a third disk as the source is, and the source says whether it is.
-	DoubtForAWhile         // The source may not say so, but it passes on its own blocks. We do that only if the source is lost.
+	DoubtUnlessNamed       // We equal the third disk if the source does, and the source confirms that.
+	DoubtForAWhile         // The source may not confirm, but it passes on its own blocks. We do so only if the source is lost.
 	DoubtAnyway
 )
 
 // Third describes a third kernel that has a disk.
 type Third struct {
-	WasDoubted bool // We doubted it before the resync.
+	WasDoubted bool // We suspected it before the resync.
 	IsBehind   bool // Its disk is consistent but not UpToDate, so it may lack writes that the source has.
 	IsTarget   bool // Its disk is Inconsistent. Its own source may have other data than ours.
 }
 
-// DoubtAfter returns the doubt of a third kernel that a resync from this peer leaves. If a comparison within one
-// generation has caused the resync, the source has just met us, and may not know yet how it stands with the other nodes.
-// A resync that was asked for must not leave that much doubt, or the nodes would pass its blocks round for ever.
+// SuspicionAfter returns how far we suspect a third kernel after a resync from this peer. If a comparison within one
+// generation has caused the resync, the source has just met us, and may not know yet whether it equals the other nodes.
+// A requested resync must leave a weaker suspicion, or the nodes would copy its blocks in a circle for ever.
 func (m *Mirror) DoubtAfter(end ResyncEnd, third Third) Doubt {
 	switch {
 	case end.InOneGeneration && !third.IsTarget && (third.WasDoubted || !m.wasAgreed):
@@ -180,8 +181,8 @@ func (m *Mirror) DoubtAfter(end ResyncEnd, third Third) Doubt {
 	return NoDoubt
 }
 
-// AwaitWord puts off our request until the source of our resync has had time to name the kernel. It returns the end of
-// that time. doubt is DoubtUnlessNamed or DoubtForAWhile.
+// AwaitConfirmation delays our request until the source of our resync has had time to name the kernel in a
+// P_PEERS_IN_SYNC. It returns the end of that time. suspicion is SuspectUnlessNamed or SuspectForAWhile.
 func (m *Mirror) AwaitWord(doubt Doubt, source uint8, now int64) int64 {
 	m.source, m.lapses = nodes.Of(int(source)), doubt == DoubtForAWhile
 	return m.AwaitWordAgain(now)
@@ -203,11 +204,11 @@ func (m *Mirror) AwaitWordAgain(now int64) int64 {
 // WaitsUntil reports whether one of our waits still ends at that time.
 func (m *Mirror) WaitsUntil(at int64) bool { return at == m.notBefore || at == m.trustAt }
 
-// IsLeftToSource reports whether our doubt is a DoubtForAWhile.
+// IsLeftToSource reports whether our suspicion is a SuspectForAWhile.
 func (m *Mirror) IsLeftToSource() bool { return m.lapses }
 
-// ReviewSource follows a DoubtForAWhile, and reports whether it has just ended. upToDate are the peers with an UpToDate
-// disk. If the source is not among them, the doubt becomes ours to settle.
+// ReviewSource re-evaluates a SuspectForAWhile, and reports whether it has just ended. upToDate are the peers with an
+// UpToDate disk. If the source is not among them, we have to resolve the suspicion ourselves.
 func (m *Mirror) ReviewSource(upToDate nodes.Set, now int64) (hasEnded bool) {
 	switch {
 	case upToDate&m.source == 0 || m.missedLastWrite:
@@ -224,8 +225,8 @@ func (m *Mirror) ReviewSource(upToDate nodes.Set, now int64) (hasEnded bool) {
 // ForgetSource ends the wait that AwaitWord has begun, because another resync has changed our disk or is about to.
 func (m *Mirror) ForgetSource() { m.source, m.lapses = 0, false }
 
-// AwaitsWordOf reports whether our doubt of the kernel ends if the source names it.
-// isTarget says that the kernel's disk is Inconsistent.
+// AwaitsConfirmationFrom reports whether our suspicion of the kernel ends if the source names that kernel. isTarget
+// says that the kernel's disk is Inconsistent.
 func (m *Mirror) AwaitsWordOf(source uint8, isTarget bool, now int64) bool {
 	return m.source.Has(int(source)) && (isTarget || now < m.notBefore) && !m.missedLastWrite
 }
@@ -235,8 +236,8 @@ func (m *Mirror) NoteWrite(missed bool) {
 	m.missedLastWrite, m.missedMeanwhile = missed, m.missedMeanwhile || missed
 }
 
-// NoteFollowing notes whether a doubted kernel and we both follow one Primary with a good disk. The doubt ends when that
-// has been so for the time patience, without a write that the kernel has missed. If such a wait begins now, until is its end.
+// NoteFollowing notes whether a suspect kernel and we both follow one Primary with a good disk. The suspicion ends when
+// that has been so for gracePeriod, and the kernel has missed no write. If such a wait begins now, until is its end.
 func (m *Mirror) NoteFollowing(bothFollow bool, now, patience int64) (hasEnded bool, until int64) {
 	switch {
 	case !bothFollow:

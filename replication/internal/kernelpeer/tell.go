@@ -31,8 +31,8 @@ func ForcedFlags(itsDisk state.Disk, ourRole state.Role) uuid.Flags {
 	return 0
 }
 
-// StateIsNews reports whether a kernel has to hear of a change in our state word. What we think of the kernel's
-// own role and disk is no news to it.
+// StateIsNews reports whether a kernel has to be sent a change in our state word. It need not hear what we think of its
+// own role and disk.
 func StateIsNews(told, is wire.StateWord) bool {
 	return (told^is)&^(wire.StatePDsk|wire.StatePeer) != 0
 }
@@ -47,8 +47,8 @@ func StateToSend(w wire.StateWord, told uuid9.Flags) wire.StateWord {
 	return w
 }
 
-// NoteStability notes whether our disk is whole and no other node changes it. It reports whether the kernel did not
-// know so far that this is the case.
+// NoteStability notes whether our disk is consistent and no other node changes it. It reports whether that is the case,
+// and the kernel does not know it yet.
 func (m *Mirror) NoteStability(stable bool) (isNews bool) {
 	isNews = stable && !m.knowsWeAreStable
 	m.knowsWeAreStable = stable

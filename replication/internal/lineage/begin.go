@@ -8,7 +8,7 @@ import (
 
 // This file has the two ways in which a generation begins.
 
-// This part is the way of a pair, whose generation begins at once.
+// In a pair, a generation begins at once.
 
 // BeginAlone begins the generation next, which the nodes in lacking do not get. It returns the generation that was
 // exposed until now. The caller stores the superblock between BeginStoring and EndStoring. Mirrors drbd_uuid_new_current.
@@ -39,7 +39,7 @@ func (l *Lineage) EndStoring() {
 	}
 }
 
-// This part is the way of a cluster. Writes wait from the first stage to the last.
+// In a cluster, a generation begins in stages. Writes wait from the first stage to the last.
 
 // Stage returns how far the beginning of a generation has got.
 func (l *Lineage) Stage() Stage { return l.stage }
@@ -62,7 +62,8 @@ func (l *Lineage) Want() {
 	l.stage = Wanted
 }
 
-// Ask takes the step Ask. proposal is the generation that the peers are told beside a second Primary, or 0.
+// Ask carries out the step Ask. With a second Primary, proposal is the generation that we announce as our next one.
+// Otherwise it is 0.
 func (l *Lineage) Ask(proposal uint64) {
 	l.mustBeIn("a question to the peers", Wanted, Asking)
 	l.stage, l.proposed, l.drawn = Asking, proposal, 0
@@ -71,7 +72,7 @@ func (l *Lineage) Ask(proposal uint64) {
 // Proposed returns the generation that the peers are told as our next one, or 0.
 func (l *Lineage) Proposed() uint64 { return l.proposed }
 
-// Draw takes the step Draw: gen is offered to the record.
+// Draw carries out the step Draw, in which gen is proposed to the record.
 func (l *Lineage) Draw(gen uint64) {
 	l.mustBeIn("a generation drawn for the record", Asking, Asking)
 	l.drawn = gen
@@ -80,7 +81,7 @@ func (l *Lineage) Draw(gen uint64) {
 // Drawn returns the generation that was last offered to the record, or 0.
 func (l *Lineage) Drawn() uint64 { return l.drawn }
 
-// Begin takes the step Begin. If next is left over from an earlier attempt, a lost peer may have it, and another
+// Begin carries out the step Begin. If next is left over from an earlier attempt, a lost peer may have it, and another
 // generation stays due.
 func (l *Lineage) Begin(next uint64, isLeftOver bool) {
 	l.mustBeIn("the beginning of a generation", Asking, Asking)
@@ -94,13 +95,13 @@ func (l *Lineage) EnterSuccessor(next uint64) {
 	l.seen, l.unseen, l.exposed = l.exposed, 0, next
 }
 
-// AskInformants takes the step AskInformants. The generation is stable, so applications may be shown it.
+// AskCurrentVoters carries out the step AskCurrentVoters. The generation is stable, so applications may be shown it.
 func (l *Lineage) AskInformants() {
 	l.mustBeIn("a question to the current voters", Storing, Storing)
 	l.stage, l.seen = Informing, 0
 }
 
-// End takes one of the steps that end an attempt. line is the line of our stamp.
+// End carries out one of the steps that end an attempt. line is the Line of our stamp.
 func (l *Lineage) End(step Step, line uint64) {
 	l.mustBeIn("the end of an attempt", Wanted, Informing)
 	switch step {

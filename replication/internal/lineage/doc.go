@@ -1,13 +1,16 @@
-// Package lineage knows which generation of a volume applications see, whether a new one is due, and whether writes
-// have to wait for it.
+// Package generation tracks the data generations of a volume: which one applications see, whether a new one is due, and
+// whether writes have to wait for it.
 //
-// A Lineage lives as long as its volume. It outlasts disks and connections, and so remembers what a lost disk had and
+// A Tracker lives as long as its volume. It outlasts disks and connections, and so remembers what a lost disk had and
 // what it has missed. The zero value describes a volume that has no disk and has heard from no peer.
 //
-// The package is pure, and changes only memory. The caller draws the random numbers, has the superblock written, and
-// tells the peers.
+// The exposed generation is the one in which this node reads and writes, as in DRBD. The shown generation is the same,
+// except while a new one is being stored.
 //
-// A Lineage keeps these invariants:
+// The package is pure, and changes only memory. The caller supplies random numbers, has the superblock written, and
+// informs the peers.
+//
+// A Tracker keeps these invariants:
 //
 //  1. A generation becomes due only for a cause that has a method of its own (due.go). It stays due until a generation
 //     begins that all lacking nodes will miss, or until its cause has passed.

@@ -1,7 +1,8 @@
 package lineage
 
-// This file lists every cause of a new generation that is put off, and every way in which one is no longer needed. A
-// generation is due when a node that will not get the next write may have the present one.
+// This file lists every event that makes a new generation due, and every event that makes it unnecessary. A generation
+// is due when a node that will not get the next write may have the present generation. It is begun only when that write
+// arrives.
 
 // IsDue reports whether a new generation has to begin before the next write is answered.
 func (l *Lineage) IsDue() bool { return l.isDue }
@@ -40,9 +41,9 @@ type ownGeneration struct {
 	line uint64 // The line of our stamp. A forced demotion changes it.
 }
 
-// DataAnnounced notes that a Primary announces the data whose stamp has that line. It needs no new generation if it is
-// in the same situation as if it had never been demoted. So a volume that is opened and closed again and again does not
-// use up its history. A record gets a generation for each term.
+// DataAnnounced notes that a Primary announces the data whose stamp has the given Line. The Primary needs no new
+// generation if nothing has changed since its last demotion. So a volume that is opened and closed again and again does
+// not use up its history. Under a record, each term gets a new generation.
 func (l *Lineage) DataAnnounced(line uint64, isRecorded bool) {
 	goesOn := is(l.last.gen, l.exposed) && l.last.line == line && !isRecorded
 	l.isDue = l.isDue || !goesOn
@@ -53,7 +54,7 @@ func (l *Lineage) DataAnnounced(line uint64, isRecorded bool) {
 // now, so the next promotion needs a new one.
 func (l *Lineage) ClusterChanged() { l.last = ownGeneration{} }
 
-// This part ends the need for a generation.
+// The following methods make a due generation unnecessary.
 
 // PeersReturned notes that the peer of a pair is back with its data, and gets all writes.
 func (l *Lineage) PeersReturned() { l.isDue = false }
@@ -72,7 +73,7 @@ func (l *Lineage) TakeDue() (wasDue bool) {
 	return wasDue
 }
 
-// BecamePair forgets what the rules of a cluster had made due. The caller decides anew by those of a pair.
+// BecamePair forgets what the rules of a cluster had made due. The caller decides again by the rules of a pair.
 func (l *Lineage) BecamePair() {
 	l.mustBeIn("a change to the rules of a pair", Idle, Idle)
 	l.isDue, l.last = false, ownGeneration{}

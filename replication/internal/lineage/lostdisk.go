@@ -38,8 +38,9 @@ func (l *Lineage) Attach(d Disk, primary, keepsExposed bool) {
 	}
 }
 
-// AfterReturn returns the UUID for the next generation of a disk that was away and has missed nothing. It beats the one
-// that the peer began when we lost the disk. ok is false for any other disk.
+// AfterReturn returns the UUID for the next generation of a disk that was detached and has missed nothing. In a
+// handshake this generation wins over the one that the peer began when we lost the disk. ok is false for any other
+// disk.
 func (l *Lineage) AfterReturn() (next uint64, ok bool) {
 	if !is(l.lost.returned, l.current) {
 		return 0, false
@@ -55,8 +56,8 @@ func (l *Lineage) GiveUpDisk(isHandedOn bool) {
 	}
 }
 
-// IsHandedOnAndPassed reports whether our disk is one that we gave up while a peer had all its data, and applications
-// have gone on to another generation since. Its changes then do not count, whatever its meta data say.
+// IsHandedOnAndPassed reports whether we gave our disk up while a peer had all its data, and applications have moved to
+// another generation since. The disk's own changes then do not count, whatever its meta data say.
 func (l *Lineage) IsHandedOnAndPassed() bool {
 	return is(l.lost.handedOn, l.current) && !l.MayExpose(l.lost.handedOn)
 }
@@ -83,10 +84,10 @@ func (l *Lineage) GoodPeerLost(peer int) {
 	}
 }
 
-// LastGoodPeer returns those generations, or zero.
+// LastGoodPeer returns the generations that GoodPeerLost has kept, or zero.
 func (l *Lineage) LastGoodPeer() uuid.Gen { return l.lost.goodPeer }
 
-// DiskInUse notes that we have a disk that has been compared with them.
+// DiskInUse drops those generations, because we have a disk again that has been compared with them.
 func (l *Lineage) DiskInUse() { l.lost.goodPeer = uuid.Gen{} }
 
 // DiskMissedWrite notes that a write or a flush has succeeded that our disk may lack.

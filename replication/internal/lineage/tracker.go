@@ -2,9 +2,9 @@ package lineage
 
 import "github.com/urbd/urbd/replication/uuid"
 
-// This file defines a Lineage, and what it hands on across a promotion that fails or a daemon that ends.
+// This file defines the Tracker, and what it preserves across a failed promotion or a restart of the daemon.
 
-// Lineage has the generations of one volume on this node.
+// Tracker has the generations of one volume on this node.
 type Lineage struct {
 	table
 
@@ -35,7 +35,7 @@ func (l *Lineage) Shown() uint64 {
 // Unseen returns a generation that may be on a disk although applications saw nothing of it, or 0.
 func (l *Lineage) Unseen() uint64 { return l.unseen }
 
-// Saved has our generations at one moment. Two values are equal if nothing has changed in between.
+// Saved is a snapshot of our generations. Two snapshots are equal if nothing has changed in between.
 type Saved struct {
 	own     own
 	exposed uint64

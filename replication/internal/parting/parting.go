@@ -1,15 +1,16 @@
-// Package parting remembers, for one attached disk, the moment at which it was parted from other disks, and which of its
-// blocks are still as they were then.
+// Package divergence remembers, for one attached disk, the moment at which it diverged from other disks, and which of
+// its blocks have not changed since.
 //
-// Under protocol C two whole disks of one generation both have every write that was answered. They differ only by writes
-// that were never answered or never flushed, so either copy of a block is right. That stays true for a block until it is
-// written again, or until an application has seen one of the copies. A resync may then go against its direction for that
-// block, if the source's copy is rotten or unreadable. These invariants hold:
+// Under protocol C, two consistent disks of one generation both have every write that was answered. They differ only by
+// writes that were never answered or never flushed, so either copy of a block is right. That stays true for a block
+// until it is written again, or until an application has read one of the copies. A resync may then reverse its
+// direction for that block, if the source's copy is corrupt or unreadable. These invariants hold:
 //
-//  1. A parting is known only of a disk that was whole at that moment.
-//  2. A block that was changed or shown since then never counts as unchanged again. In doubt the parting ends.
+//  1. A divergence is known only of a disk that was consistent at that moment.
+//  2. A block that was written or read since then never counts as unchanged again. If that cannot be tracked, the
+//     divergence is forgotten.
 //
-// A Parting lives from an attach or the loss of a peer until the disks are in sync again. The package is pure.
+// A Divergence lives from an attach or the loss of a peer until the disks are in sync again. The package is pure.
 package parting
 
 import (

@@ -73,8 +73,9 @@ func Have(conf Conf, all []Vote, had bool) bool {
 	return tie && had && n[Diskless] >= Majority.at(n[Diskless]+n[MissingDiskless])
 }
 
-// TieHasCopies reports whether half of the disks have the redundancy to gain a quorum that they did not have.
-// The rule Majority counts as met, because the tie-breaker is there to make that half a majority.
+// TieHasCopies reports whether half of the disks meet the minimum redundancy, so that a tie-breaker can give them a
+// quorum that they did not have. The rule Majority counts as met, because the tie-breaker is there to make that half a
+// majority.
 func TieHasCopies(conf Conf, all []Vote) bool {
 	if conf.Redundancy == Majority || conf.Redundancy == All {
 		return conf.Redundancy == Majority

@@ -1,28 +1,29 @@
 package record
 
-// This file finds out a vote that was set back to an older copy, as by the snapshot of a machine (rule 42). Such a vote
-// has forgotten promises and records that other nodes rely on, and still has the identity under which it made them.
+// This file detects a vote that was rolled back to an older copy, as by the snapshot of a machine (rule 42). Such a
+// vote has forgotten promises and records that other nodes rely on, but still has the identity under which it made
+// them.
 //
-// So a vote has a counter. A node tells the counter only when it is stored, and the peers store the highest one that
-// they have heard. A node that shows less than a peer has seen has lost its vote (rule 10).
+// So a vote has a counter. A node reports the counter only after it has stored it, and the peers store the highest
+// value that they have heard. A node that reports less than a peer has seen has lost its vote (rule 10).
 
-// Counter is how far a vote has been seen counted up. The zero Counter says nothing.
+// Counter is the highest count that has been seen of a vote. The zero Counter means that none has.
 type Counter struct {
 	Identity Identity
 	Count    uint64
 }
 
-// Counts says which counts a vote has had. The first count after a start leaps ahead, so that a vote which is counted up
-// after it was set back does not reach its lost counts again.
+// Counts says which counts a vote has had. The first count after a start leaps ahead, so that a vote which goes on
+// counting after a rollback does not reach its lost counts again.
 type Counts struct {
 	Latest           uint64
 	LeapFrom, LeapTo uint64 // The last leap has left out the counts between these two.
 }
 
-// leastLeap is more ticks than a daemon lives to see.
+// minLeap exceeds the number of ticks in any daemon's lifetime.
 const leastLeap = 1 << 32
 
-// lack reports whether a count that somebody has seen is none that the vote has had.
+// lack reports whether the vote has never had a count that a peer has seen.
 func (c Counts) lack(seen uint64) bool {
 	return seen > c.Latest || c.LeapFrom < seen && seen < c.LeapTo
 }
@@ -32,10 +33,10 @@ func (c Counts) lack(seen uint64) bool {
 type Counters struct {
 	Own OwnCounter
 
-	Seen [maxNodes]Counter // The highest counter that each peer has told.
+	Seen [maxNodes]Counter // The highest counter that each peer has reported.
 }
 
-// OwnCounter is the counter of the node's own vote, with what that vote had on stable storage when it was counted up.
+// OwnCounter is the counter of the node's own vote, with what that vote had on stable storage at the last increment.
 type OwnCounter struct {
 	Identity Identity
 	Counts
@@ -43,8 +44,8 @@ type OwnCounter struct {
 	Has  Position
 }
 
-// Recall gives a node that has just been started its stored counters. A vote that is older than they say was set back
-// without them, and is lost.
+// LoadCounters gives a node that has just been started its stored counters. A vote that is older than the counters say
+// was rolled back without them, and counts as lost.
 func (n *Node) Recall(stored *Counters) {
 	n.counters = *stored
 	own, vote := &stored.Own, &n.vote
@@ -53,8 +54,8 @@ func (n *Node) Recall(stored *Counters) {
 	}
 }
 
-// Counters returns the counters as they are to be stored. If countsUp is true and the volume has a record, they have the
-// next counter of our own vote. That one is told only after CounterStored.
+// Counters returns the counters as they are to be stored. If countsUp is true and the volume has a record, the counter
+// of our own vote is incremented. Peers get the new value only after CounterStored.
 func (n *Node) Counters(countsUp bool) Counters {
 	c, stable := n.counters, &n.store.stable
 	if countsUp && n.InForce() {
@@ -70,19 +71,19 @@ func (n *Node) Counters(countsUp bool) Counters {
 	return c
 }
 
-// CounterStored takes the news that the result of Counters is on stable storage.
+// CounterStored notes that the result of Counters is on stable storage.
 func (n *Node) CounterStored(own OwnCounter) {
 	n.hasCounted = n.hasCounted || own != n.counters.Own
 	n.counters.Own = own
 }
 
-// HasUncountedVote reports whether the stored vote has changed since it was last counted up.
+// HasUncountedVote reports whether the stored vote has changed since its counter was last incremented.
 func (n *Node) HasUncountedVote() bool {
 	own, stable := &n.counters.Own, &n.store.stable
 	return n.InForce() && (own.Identity != stable.identity || own.Kept != stable.promised || own.Has != stable.position)
 }
 
-// Seen returns the highest counter that a peer has told.
+// Seen returns the highest counter that a peer has reported.
 func (n *Node) Seen(peer int) Counter { return n.counters.Seen[peer] }
 
 // countsOf returns the stored counts of our vote with the given identity.
@@ -93,7 +94,7 @@ func (n *Node) countsOf(id Identity) Counts {
 	return n.counters.Own.Counts
 }
 
-// compareCounters holds the counters in a report against ours. It reports whether the peer's vote was set back.
+// compareCounters compares the counters in a report with ours. It reports whether the peer's vote was rolled back.
 func (n *Node) compareCounters(peer int, r *Report) (isSetBack bool) {
 	if r.Seen.Identity == n.vote.Identity && n.countsOf(n.vote.Identity).lack(r.Seen.Count) && n.obeys(ruleVoteCounter) {
 		n.giveUpVote()
@@ -115,8 +116,8 @@ func (r *Record) lists(node int, id Identity) bool {
 	return id != 0 && (r.Identities[node] == id || r.StandIn.Identity == id)
 }
 
-// giveUpVote has a vote that was set back count as lost. The node keeps what it knows of the record. It gives up its
-// term, because it may have proposed records in that term which it has forgotten.
+// giveUpVote makes our vote count as lost, because it was rolled back. The node keeps what it knows of the record. It
+// gives up its term, because it may have proposed records in that term which it has forgotten.
 func (n *Node) giveUpVote() {
 	n.takeNewIdentity()
 	n.stopBeside()

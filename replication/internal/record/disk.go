@@ -2,7 +2,7 @@ package record
 
 import "github.com/urbd/urbd/replication/internal/nodes"
 
-// This file holds a node's vote against its own disk. The two lie on different storage, so either can be set back
+// This file verifies a node's vote against its own disk. The two lie on different storage, so either can be rolled back
 // without the other (rules 15 and 37).
 
 // Disk is what a vote remembers of its node's disk. The zero Disk stands for a disk that the vote has never seen.
@@ -31,14 +31,14 @@ type DiskFacts struct {
 // ownDisk is what the rules have found out about the attached disk. It ends with the detach.
 type ownDisk struct {
 	attachedIn uint64 // The generation with which the disk was attached.
-	hasMet     bool   // The disk had met a node by then from which the vote believes it to be apart.
+	hasMet     bool   // By then the disk had met a node from which the vote believes it to be apart.
 
-	// startsOver is true if the disk was set back, and all disks that the vote remembers are attached in the same
-	// generation. Nothing of what the record names is left on this node then, by an administrator's hand.
+	// startsOver is true if the disk was rolled back, and all disks that the vote remembers are attached in the same
+	// generation. An administrator has then removed all data that the record names from this node.
 	startsOver bool
 
-	// outranVote is true if the disk has lived on after the newest record, and some node has not
-	// reported. The vote may be an old copy then.
+	// outranVote is true if the disk is newer than the newest record, and some node has not reported. The vote may be
+	// an old copy then.
 	outranVote bool
 
 	isDoubted bool // DiskFacts.IsDoubted of the last step.
@@ -47,7 +47,8 @@ type ownDisk struct {
 // Remembered returns what the vote remembers of the node's disk.
 func (n *Node) Remembered() Disk { return n.vote.Disk }
 
-// followDisk compares the attached disk with the vote, and has the vote remember a disk that was not set back.
+// followDisk compares the attached disk with the vote, and records the disk in the vote unless the disk was rolled
+// back.
 func (n *Node) followDisk(f *Facts) {
 	d, own := &f.Disk, &n.disk
 	if d.Gen == 0 || own.attachedIn == 0 {
@@ -66,7 +67,7 @@ func (n *Node) followDisk(f *Facts) {
 		own.startsOver = IsMajority(d.Alike, n.newest.Voters) // At most one voter is a tie-breaker.
 	case n.diskWasSetBack(d):
 		own.startsOver = n.vote.Disk.Among&^d.Alike == 0
-	case own.hasMet: // The doubt has to outlast a restart.
+	case own.hasMet: // The suspicion has to outlast a restart.
 	case d.Gen != n.newest.Next: // The record that takes Next as its Gen is stored anyway, so this costs no write.
 		among := f.Disks
 		if !n.IsCurrent(d.Gen, d.StemsFromRecord) || !n.HasMajority(f.Members) {
@@ -90,13 +91,13 @@ func (n *Node) diskWasSetBack(d *DiskFacts) bool {
 	}
 }
 
-// DoubtsVote reports whether this node is the only voter of a record that is older than its disk (rule 37). The
-// other nodes may have gone on long ago. Where there are more voters the rule has nothing to do,
-// because an election then hears the record from another voter anyway (rule 3).
+// SuspectsVote reports whether this node is the only voter of a record that is older than its disk (rule 37). The other
+// nodes may have made newer records long ago. With more voters the rule is not needed, because an election then gets
+// the newest record from another voter (rule 3).
 func (n *Node) DoubtsVote() bool {
 	return n.disk.outranVote && n.newest.Voters == nodes.Of(n.self) && n.obeys(ruleOldVote)
 }
 
-// abstains reports whether the node's word cannot be relied on for now. A disk in doubt may seem current although it lacks
-// writes, so its node gives no quorum and promises no term.
+// abstains reports whether the node's vote cannot be relied on for now. A suspect disk may seem current although it
+// lacks writes, so its node gives no quorum and promises no term.
 func (n *Node) abstains() bool { return n.DoubtsVote() || n.disk.isDoubted }

@@ -8,8 +8,8 @@ import (
 	"github.com/urbd/urbd/replication/internal/nodes"
 )
 
-// This file has the bytes of reports and votes. All numbers are big-endian. Both have the fields about two
-// Primaries behind the others.
+// This file encodes and decodes reports and votes. All numbers are big-endian. In both, the fields about two Primaries
+// come after the others.
 
 // ReportSize is the size of a P_VOTE.
 const ReportSize = 312
@@ -58,7 +58,7 @@ func (c *coder) flag(v *bool) {
 	c.left = c.left[1:]
 }
 
-// code moves the fields of a record, except for those about two Primaries, in their order.
+// code encodes or decodes the fields of a record, except for those about two Primaries.
 func (r *Record) code(c *coder) {
 	c.u64(&r.Lineage)
 	r.Position.code(c)
@@ -195,7 +195,7 @@ func (v *Vote) Encode() []byte {
 	return b
 }
 
-// DecodeVote reads them. It returns the zero Vote with any error.
+// DecodeVote is the inverse of Vote.Encode. It returns the zero Vote with any error.
 func DecodeVote(b []byte) (Vote, error) {
 	var v Vote
 	if size := len(b) - diskSize; size == voteSize || size == voteSizeWithPair {
@@ -215,7 +215,7 @@ func DecodeVote(b []byte) (Vote, error) {
 	return v, nil
 }
 
-// check finds what no owner ever proposes.
+// check returns an error for a record that no owner would propose.
 func (r *Record) check() error {
 	switch s := &r.StandIn; {
 	case *r == Record{}:

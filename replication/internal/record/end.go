@@ -13,8 +13,8 @@ const (
 	NoReason Reason = iota // The record stays.
 	Obstacle               // The options or a peer allow no record.
 	Fencing                // The Primary goes on with a minority of the voters, because a handler has fenced a peer.
-	SetBack                // All disks were set back alike, or have new meta data.
-	LeftOver               // Only our vote has this record. It is dropped, and nobody is told of an end.
+	SetBack                // All disks were rolled back to the same generation, or have new meta data.
+	LeftOver               // Only our vote has this record. It is dropped, and no end is announced.
 )
 
 // Surroundings are what rule 15 needs to know about the rest of the node.
@@ -27,7 +27,7 @@ type Surroundings struct {
 	Replaced  bool // This node is in use, and another node was promoted later (rule 13).
 	Fenced    bool // This node is in use, its fence-peer handler has succeeded, and DRBD's count gives quorum.
 
-	Members nodes.Set // The peers that replicate with us.
+	Members nodes.Set // The record seems to need a repair, and we have asked the peers for their status reports.
 	Disks   nodes.Set // The configured nodes that are meant to have a disk. This node may be among them.
 
 	AllDisks        bool // All disks that any connected node knows of are connected.
@@ -46,8 +46,8 @@ type Ending struct {
 // such a reason only if all peers have answered its last question.
 func (r Reason) IsRepair() bool { return r == SetBack || r == LeftOver }
 
-// Judge returns the reason for which the record of n has to end. If ask is true, the caller must first ask all peers
-// for a new standing. That happens once for each record that seems to need a repair.
+// Evaluate returns the reason for which the record of n has to end. If ask is true, the caller must first ask all peers
+// for a new status report. That happens once for each record that seems to need a repair.
 func (e *Ending) Judge(n *Node, s *Surroundings) (why Reason, ask bool) {
 	isActive := s.Members != 0 || s.InUse || s.Candidate // A node that is alone may be in the middle of being configured.
 	switch {
@@ -90,12 +90,13 @@ func (n *Node) reachesMostVoters(members nodes.Set) bool {
 	return IsMajority(members|nodes.Of(n.self), n.newest.Voters)
 }
 
-// allStartOver reports whether each of the given nodes says that its disk was set back like all others.
+// allStartOver reports whether each of the given nodes says that its disk was rolled back like all others.
 func (n *Node) allStartOver(disks nodes.Set) bool {
 	return disks != 0 && disks&^with(n.peers.startOver, n.self, n.disk.startsOver) == 0
 }
 
-// ofOtherLineages returns those of the given peers whose record is neither of our lineage nor known to have ended.
+// ofOtherIncarnations returns those of the given peers whose record is neither of our incarnation nor known to have
+// ended.
 func (n *Node) ofOtherLineages(peers nodes.Set) (foreign nodes.Set) {
 	peers.Each(func(peer int) {
 		theirs := n.peers.lineages[peer]

@@ -5,16 +5,16 @@ import "github.com/urbd/urbd/replication/internal/nodes"
 // This file keeps a Primary that has been replaced from answering reads (rules 11, 12 and 32).
 
 const (
-	// Lease is how long a voter promises no other node a term after it has granted a lease, in nanoseconds.
+	// Lease is the time in nanoseconds for which a voter that has granted a lease promises no other node a term.
 	Lease = 1e9
 
 	// leaseUsed is how much of that the Primary relies on. The rest allows for clocks of different rates.
 	leaseUsed = Lease * 9 / 10
 )
 
-// grant is a lease that we have given.
+// grant is a lease that we have granted.
 type grant struct {
-	until  int64  // Until then we are bound. 0: we are not.
+	until  int64  // The end of the lease, or 0 if none is running.
 	number uint32 // The last request that we have granted.
 }
 
@@ -29,7 +29,8 @@ type lease struct {
 	validUntil int64
 }
 
-// awaitFormerLease is rule 12: the node may have granted a lease just before it was restarted.
+// awaitFormerLease implements rule 12. The node may have granted a lease just before it was restarted, so it acts as if
+// it had.
 func (n *Node) awaitFormerLease(now int64) {
 	if n.vote.Promised != 0 && n.vote.Promised.Owner() != n.self {
 		n.lease.toOwner.until = now + Lease
@@ -101,10 +102,10 @@ func (n *Node) collectLease() {
 // promoted before then.
 func (n *Node) MayRead(arrived int64) bool { return arrived < n.lease.validUntil }
 
-// ConfirmedAt returns when the last lease was asked for that a majority has granted, or 0 if there is none.
+// ConfirmedAt returns the time of the last request for a lease that a majority has granted, or 0 if there is none.
 func (n *Node) ConfirmedAt() int64 { return max(n.lease.validUntil-leaseUsed, 0) }
 
-// AwaitsLeaseSince returns when the lease was asked for that no majority has granted yet, or 0 if there is none.
+// AwaitsLeaseSince returns the time of a request for a lease that no majority has granted yet, or 0 if there is none.
 func (n *Node) AwaitsLeaseSince() int64 {
 	if l := &n.lease; l.ask != 0 && l.validUntil != l.askedAt+leaseUsed {
 		return l.askedAt

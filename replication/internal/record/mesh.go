@@ -15,7 +15,8 @@ func (n *Node) ConfiguredOn(peers nodes.Set) (set nodes.Set) {
 	return set
 }
 
-// Hindrances are the nodes that keep a first record from being made (rule 14). A node is in the first set that fits.
+// Blockers are the nodes that keep a first record from being made (rule 14). A node is in the first set that applies to
+// it.
 type Hindrances struct {
 	Absent   nodes.Set // They are not connected.
 	Unfit    nodes.Set // Their options, or one of their other peers, allow no record.
@@ -23,8 +24,8 @@ type Hindrances struct {
 	Unstored nodes.Set // They fail to store their vote. This node may be among them.
 }
 
-// Hindrances returns what stands in the way of a first record. members are the connected peers, and mesh all
-// configured nodes.
+// Blockers returns the nodes that prevent a first record. members are the connected peers, and mesh is all configured
+// nodes.
 func (n *Node) Hindrances(mesh, members nodes.Set) Hindrances {
 	h := Hindrances{Absent: mesh &^ members &^ nodes.Of(n.self), Unstored: with(0, n.self, n.store.broken)}
 	members.Each(func(peer int) {

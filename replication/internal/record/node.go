@@ -21,7 +21,7 @@ type Node struct {
 	disk  ownDisk
 
 	counters   Counters
-	hasCounted bool // The vote has been counted up since the start.
+	hasCounted bool // The vote's counter has been incremented since the start.
 
 	fits bool      // Facts.Fits of the last step.
 	mesh nodes.Set // Facts.Mesh of the last step.
@@ -43,7 +43,7 @@ type peers struct {
 	meshes     [maxNodes]uint32
 }
 
-// Wish is what a node wants to be.
+// Wish is the role that a node wants to have.
 type Wish uint8
 
 // Wishes.
@@ -122,7 +122,7 @@ func Start(self int, stored Vote, seed uint64, now int64) Node {
 	return n
 }
 
-// takeNewIdentity is rule 10.
+// takeNewIdentity gives the vote a new identity, under which no record lists it yet (rule 10).
 func (n *Node) takeNewIdentity() {
 	n.seed = mix(n.seed + 1)
 	n.vote.Identity = Identity(n.seed) | 1
@@ -158,7 +158,7 @@ func (n *Node) Newest() *Record { return &n.newest }
 // InForce reports whether the volume has a record.
 func (n *Node) InForce() bool { return n.newest.Exists() }
 
-// HasNews reports whether the node has anything to say that a peer must know even without quorum.
+// HasNews reports whether the node has anything to report that a peer must know even without quorum.
 func (n *Node) HasNews() bool { return n.InForce() || n.vote.Ended != 0 }
 
 // End gives up the record, and has all other nodes do so when they hear of it (rule 15).
@@ -175,7 +175,7 @@ func (n *Node) dropLineage() {
 	n.stopBeside()
 }
 
-// setNewest takes another record for the highest one.
+// setNewest makes r the highest record that the node knows.
 func (n *Node) setNewest(r *Record) {
 	if r.Voters != n.newest.Voters || r.StandIn != n.newest.StandIn {
 		n.dropLease() // A lease must come from the voters of the newest record (rule 11).
@@ -200,7 +200,7 @@ func (n *Node) votesIn(r *Record, set nodes.Set) (votes nodes.Set) {
 	return votes
 }
 
-// carry reports whether the given nodes are a majority of a record's voters.
+// formMajority reports whether the given nodes are a majority of a record's voters.
 func (n *Node) carry(r *Record, set nodes.Set) bool {
 	return IsMajority(n.votesIn(r, set)|n.standsIn(r, set), r.Voters)
 }

@@ -2,7 +2,8 @@ package record
 
 import "github.com/urbd/urbd/replication/internal/nodes"
 
-// This file is the owner of a term: how it is elected, what it proposes, and what it may then do.
+// This file has the owner of a term, which is the proposer of Paxos: how it is elected, what it proposes, and what it
+// may then do.
 
 // owner is the state of a node that asks for a term, or owns one.
 type owner struct {
@@ -21,14 +22,14 @@ type owner struct {
 	restsUntil int64 // A Secondary that has lost its term asks for no other before this time.
 }
 
-// former is whom the record named before it named us.
+// former has the Primaries that the record named before it named us.
 type former struct {
 	primary, second uint8
 	pairing         Pairing
 }
 
-// counted is the last record of our term that we know to count, as far as it is needed. A second Primary
-// has it too, and so does the set of loyal peers.
+// counted has the relevant fields of the last record of our term that we know to be committed. A second Primary
+// maintains it too, as well as the set of loyal peers.
 type counted struct {
 	is        bool
 	number    uint32
@@ -36,8 +37,8 @@ type counted struct {
 	gen, next uint64
 }
 
-// restAfterLoss keeps two Secondaries from taking the term from each other for ever, in nanoseconds. The
-// rest grows with the node-id, so that they do not ask again at the same time.
+// backoffAfterLoss, in nanoseconds, keeps two Secondaries from taking the term from each other for ever. The backoff
+// grows with the node-id, so that they do not ask again at the same time.
 const restAfterLoss = 50e6
 
 // loseTerm gives up a term because there is a higher one (rule 16).
@@ -74,7 +75,7 @@ func (n *Node) withdraw() {
 	}
 }
 
-// resign gives up the term, and lets the voters go.
+// resign gives up the term, so that the voters may promise other nodes one.
 func (n *Node) resign() {
 	n.owner.serves = false
 	n.dropClaim()
@@ -141,7 +142,7 @@ func (n *Node) mayTend(f *Facts) bool {
 	return due || n.owner.proposes && !n.lastCounts()
 }
 
-// own does the next thing that an owner has to do.
+// own takes the owner's next step: it claims a term, or proposes a record.
 func (n *Node) own(f *Facts) {
 	o := &n.owner
 	if o.claim == 0 && n.wantsTerm(f) && n.couldWin(f) {
@@ -175,7 +176,7 @@ func (n *Node) wantsTerm(f *Facts) bool {
 	return n.mayTakeOver() && n.HasMajority(f.Members) // Otherwise it would yield again as soon as it has won.
 }
 
-// couldWin keeps a node from disturbing the others with a term that they would refuse (rule 16).
+// couldWin is the pre-vote. It keeps a node from disturbing the others with a term that they would refuse (rule 16).
 func (n *Node) couldWin(f *Facts) bool {
 	willing := n.peers.free | nodes.Of(n.self)
 	if !n.InForce() {
@@ -184,8 +185,8 @@ func (n *Node) couldWin(f *Facts) bool {
 	return n.mayPromise(n.self) && n.carry(&n.newest, willing)
 }
 
-// proposeFirst proposes the first record of a term when the election is won. That record repeats the
-// highest one that the voters have reported (rule 3), or founds a lineage (rule 14).
+// proposeFirst proposes the first record of a term when the election is won. That record repeats the highest one that
+// the voters have reported (rule 3), or begins a new incarnation (rule 14).
 func (n *Node) proposeFirst(f *Facts) {
 	o, r := &n.owner, n.newest
 	if n.store.stable.promised != o.claim {
@@ -230,7 +231,7 @@ func (n *Node) proposeNext(f *Facts) {
 	r := n.newest
 	stable, fresh := n.generations(f)
 	switch {
-	case f.Wish >= Rise && int(r.Primary) != n.self: // We have tended the voters, and are promoted now.
+	case f.Wish >= Rise && int(r.Primary) != n.self: // We own the term for the maintenance of the voters, and are being promoted now.
 		n.nameSelf(&r, f.Wish)
 	case f.Wish == Stay && stable != 0 && stable != r.Gen:
 		r.Gen, r.Next = stable, 0

@@ -1,15 +1,19 @@
-// Package record decides who may be the Primary of a volume, and in which data generation it may answer
-// writes. The nodes agree on that in a record, by the rules of Paxos. docs/internals/protocol.md explains the rules,
-// and the code cites them by their numbers.
+// Package record decides who may be the Primary of a volume, and in which data generation it may answer writes. The
+// nodes agree on that in a record, by the rules of Paxos. docs/internals/protocol.md explains the rules, and the code
+// cites them by name.
 //
-// The package is pure. A Node is a comparable value, and is changed only by its methods. The caller
-// carries reports between the nodes, stores votes, and supplies the time.
+// A term is a Paxos ballot, and its owner is the proposer. A vote is an acceptor's stored state: the term that it has
+// promised, and the record that it has accepted. A record counts when it is committed, which means that a majority of
+// its voters have stored it.
+//
+// The package is pure. A Node is a comparable value, and is changed only by its methods. The caller carries reports
+// between the nodes, stores votes, and supplies the time.
 //
 // A record names a generation, and not a set of disks. A disk already stores its generation, so it needs no second mark
 // of being current, and the meta data stay DRBD's. A generation is agreed on before any disk takes it, so no data ever
 // have to be discarded.
 //
-// A record ends only by an administrator's act. No node can tell a disk that is gone from one that is out of sight, so
+// A record ends only by an administrator's act. No node can tell a disk that is gone from one that is unreachable, so
 // the lack of a current disk or of votes leads to a refusal, and not to a repair.
 package record
 
@@ -61,7 +65,7 @@ func (p Position) before(o Position) bool {
 
 // Record is what the nodes of a volume agree on. The zero Record stands for none.
 type Record struct {
-	Lineage uint64 // It is drawn for the first record, and all later records keep it.
+	Lineage uint64 // A random ID that the first record gets, and all its successors keep.
 	Position
 	Primary uint8  // The node that was promoted last, or Nobody.
 	Gen     uint64 // A disk of this generation has every answered write.
@@ -75,7 +79,7 @@ type Record struct {
 	Second  uint8 // The second Primary. It is 0 if Pairing is Alone.
 }
 
-// Exists reports whether r is a record.
+// Exists reports whether r is a record, and not the zero value.
 func (r *Record) Exists() bool { return r.Lineage != 0 }
 
 // Names reports whether gen is one of the record's two generations.
@@ -102,9 +106,9 @@ func (r *Record) String() string {
 type Vote struct {
 	Identity Identity
 	Promised Term   // The node accepts no record of a lower term.
-	Ended    uint64 // The last lineage that the node knows to have ended.
+	Ended    uint64 // The last incarnation of the record that the node knows to have ended.
 	Record   Record // The last record that it has accepted.
-	Disk     Disk   // What it remembers of its disk under that record's lineage.
+	Disk     Disk   // What the node remembers of its disk in this incarnation of the record.
 }
 
 func count(set nodes.Set) int { return bits.OnesCount64(uint64(set)) }

@@ -91,8 +91,8 @@ func (n *Node) Hear(peer int, r *Report) {
 	}
 }
 
-// IsNews reports whether a report tells of a record or a term that we have not heard of, of the end of our record, or of
-// a count that our vote has lost.
+// IsNews reports whether a report has anything that we do not know: a later record or term, the end of our record, or a
+// count that our vote has lost.
 func (n *Node) IsNews(r *Report) bool {
 	theirs := &r.Newest
 	if !n.InForce() {
@@ -103,7 +103,7 @@ func (n *Node) IsNews(r *Report) bool {
 	return isLater || r.Ended == n.newest.Lineage || isOurCount && n.countsOf(n.vote.Identity).lack(r.Seen.Count)
 }
 
-// learn takes over a higher record, and the end of a lineage (rules 1 and 15).
+// adoptNewer adopts a higher record from a report, or the end of our record's incarnation (rules 1 and 15).
 func (n *Node) learn(r *Report) {
 	theirs := &r.Newest
 	switch {

@@ -32,7 +32,7 @@ type pair struct {
 	unmet nodes.Set // The peers that had reported in the last step, but did not replicate with us.
 
 	beside Term    // We are the second Primary, and work in this term.
-	left   Term    // The last term in which we have ceased to do so.
+	left   Term    // The last term in which we have ceased to be the second Primary.
 	ours   Consent // What we tell the owner.
 
 	// restarted is true from the start of the daemon until the node is Primary. Such a node may have been
@@ -92,8 +92,8 @@ func (n *Node) isStillSecond() bool {
 	return int(r.Second) == n.self && (r.Pairing == Together || r.Pairing == Apart && n.pair.restarted)
 }
 
-// lacksPartner reports whether the other Primary has reported, but gets none of our writes yet, because its
-// connection is still in the handshake. Neither of the two may act until they replicate or part (rule 29).
+// lacksPartner reports whether the other Primary has reported, but gets none of our writes yet, because its connection
+// is still in the handshake. Neither of the two may act until they replicate or separate (rule 29).
 func (n *Node) lacksPartner() bool { return n.partner()&n.pair.unmet != 0 }
 
 // stays reports whether this node is Primary, or was so until its daemon was replaced, and may go on.
@@ -153,7 +153,7 @@ func (n *Node) stopBeside() {
 	n.resign()
 }
 
-// part ends the work in a term that two Primaries have shared (rule 30).
+// separate ends the work in a term that two Primaries have shared (rule 30).
 func (n *Node) part() {
 	o := &n.owner
 	switch {
@@ -205,7 +205,7 @@ func (n *Node) mayTakeOver() bool {
 // whether it goes on.
 func (n *Node) awaitsPartner() bool { return n.partner()&n.peers.heard&^n.pair.agree != 0 }
 
-// keepPartner says in r, which is about to name this node as Primary, what becomes of the other Primary.
+// keepPartner records in r, which is about to name this node as Primary, whether the other Primary stays.
 func (n *Node) keepPartner(r *Record, wish Wish) {
 	p, partner := &n.pair, n.partner()
 	switch {
@@ -294,7 +294,7 @@ func (n *Node) hearPair(peer int, r *Report) {
 	}
 }
 
-// losePair forgets that when the connection has ended.
+// losePair forgets what a peer has reported about two Primaries, because the connection has ended.
 func (n *Node) losePair(peer int) {
 	p := &n.pair
 	for _, set := range [...]*nodes.Set{&p.stay, &p.join, &p.count, &p.second, &p.agree} {
@@ -309,8 +309,8 @@ func (n *Node) losePair(peer int) {
 // Hosts returns the connected Primaries that the record names, and beside which this node could be promoted.
 func (n *Node) Hosts() nodes.Set { return n.newest.Primaries() & n.pair.stay }
 
-// MayBeSecond reports whether the record could name this node beside the Primary that it has. That needs a
-// free place.
+// MayBeSecond reports whether the record could name this node as the second Primary. It cannot while two other
+// Primaries are connected.
 func (n *Node) MayBeSecond() bool {
 	isFull := n.newest.Pairing == Together && n.Hosts() == n.newest.Primaries()
 	return n.InForce() && !isFull

@@ -2,9 +2,9 @@ package record
 
 import "github.com/urbd/urbd/replication/internal/nodes"
 
-// This file is rule 39. The way between three voters and one leads through a record with two, which needs both. If one
-// of them failed at that moment, the volume would be worse off than before. So the third node stands in for that one. This
-// is a joint majority: it has the voter that stays alone, and a majority of the three.
+// This file implements rule 39. A change between three voters and one passes through a record with two voters, which
+// needs both. If one of them failed at that moment, the volume would be worse off than before. So the third node stands
+// in for that voter. This is a joint majority: it needs the voter that stays alone, and a majority of the three.
 
 // StandIn is a node that is no voter, and counts in the place of one of two voters. The zero value names none.
 type StandIn struct {
@@ -62,7 +62,8 @@ func (r *Record) packedStandIn() [5]Identity {
 	return [...]Identity{s.Identity, Identity(s.Node)<<8 | Identity(s.For), Identity(r.Term >> 32), Identity(r.Term), Identity(r.Number)}
 }
 
-// codeIdentities moves the identities of the voters, and the stand-in between them. The other fields have been moved.
+// codeIdentities encodes or decodes the identities of the voters, and the stand-in between them. The other fields must
+// have been coded before.
 func (r *Record) codeIdentities(c *coder) {
 	var words [maxNodes]Identity
 	if r.StandIn.exists() {

@@ -1,8 +1,8 @@
 package record
 
-// This file is what every node does for an owner: it promises terms, accepts records, and stores both.
+// This file has the acceptor of Paxos, which every node is: it promises terms, accepts records, and stores both.
 
-// summary is the part of a Vote that tells it from the node's other votes.
+// summary has the fields of a Vote that show whether it has changed.
 type summary struct {
 	identity Identity
 	promised Term
@@ -71,7 +71,8 @@ func (n *Node) answerClaims() {
 	}
 }
 
-// mayAccept is rule 2. A lease does not stand in the way: the record's owner has won its election already.
+// mayAccept reports whether we may accept a record of the term t (rule 2). A lease does not prevent that, because the
+// record's owner has won its election already.
 func (n *Node) mayAccept(t Term) bool {
 	if t > n.vote.Promised && n.isBoundToSecond() {
 		return false

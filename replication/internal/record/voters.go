@@ -38,7 +38,7 @@ func (n *Node) voterToChange(f *Facts) (node int, due bool) {
 		replaceable = ties &^ present
 	}
 	if f.Wish == Tend {
-		// The next tender may have another configuration, and add us again. That would go on without end.
+		// The next node to maintain the voters may have another configuration, and add us again. That would never end.
 		replaceable &^= nodes.Of(n.self)
 	}
 	if absent := replaceable &^ present; absent != 0 {

@@ -4,11 +4,11 @@ import "errors"
 
 // This file keeps an idle connection alive, and lets callers wait for a round trip.
 //
-// One ping and its answer show both ends that the other is there, so only one end needs to ping. That end
-// leads: as soon as it has the answer to one ping it hands the next to the shell, which sends it at the right
-// time by itself. The other end follows: it waits a little longer than ping-int for the leader's ping. So
-// each end wakes once per ping interval, when a packet arrives. An end that gets a ping follows. An end that
-// gets an answer, and nothing else since its ping, leads.
+// One ping and its answer show both ends that the other is there, so only one end needs to ping. That end leads: as
+// soon as it has the answer to one ping, it hands the next to the engine, which sends it at the right time by itself.
+// The other end follows: it waits a little longer than ping-int for the leader's ping. So each end wakes once per ping
+// interval, when a packet arrives. An end that gets a ping follows. An end that gets an answer, and nothing else since
+// its ping, leads.
 
 type pings struct {
 	lastControl, lastData int64 // When the last packet came on each stream.
@@ -61,8 +61,8 @@ func (s *Session) HasHeardSince(t int64) bool { return s.silentSince() >= t }
 // Pinged notes a ping of the peer, which leads from now on.
 func (s *Session) Pinged() { s.pings.follows = true }
 
-// Ping asks for a round trip that begins now, and reports whether the caller has to send a P_PING. A peer that merges
-// may answer several pings with one ack, so it gets one at a time. PingAnswered then asks for the next.
+// Ping begins a round trip, and reports whether the caller has to send a P_PING. merges says that the peer may answer
+// several pings with one ack. Such a peer gets one ping at a time, and PingAnswered asks for the next.
 func (s *Session) Ping(now int64, merges bool) (send bool) {
 	p := &s.pings
 	p.isOwed = merges && p.answered < p.sent
@@ -82,7 +82,8 @@ func (p *pings) sendAt(at int64) {
 	p.newestAt, p.heard = at, 0
 }
 
-// Await has NextWaiter return then when the round trip of the last Ping is over. If the session ends first, it never does.
+// Await registers then, which NextWaiter returns when the round trip of the last Ping is over. If the session ends
+// first, then is dropped.
 func (s *Session) Await(then func()) {
 	p := &s.pings
 	ping := p.sent
@@ -148,9 +149,9 @@ func (s *Session) AnswerDue(pace Pace, isVigilant bool) int64 {
 	return s.Deadline(s.pings.oldestAt, pace, isVigilant)
 }
 
-// Deadline returns when a silent peer is dropped that was sent a ping at the given time. A packet on the data stream also
-// counts as a sign of life. A vigilant node pings early, and waits long enough for TCP to repeat the ping, or the peer's
-// next packet.
+// Deadline returns when a silent peer is dropped that was sent a ping at the given time. A packet on the data stream
+// also counts as a sign of life. isVigilant selects the fast failure detection of watch.go: the node pings early, and
+// waits long enough for TCP to retransmit the ping or the peer's next packet.
 func (s *Session) Deadline(sent int64, pace Pace, isVigilant bool) int64 {
 	last := s.silentSince()
 	switch {

@@ -50,7 +50,7 @@ func (s *Session) ReportEnd() (isNews bool) {
 // AgreeToEnd notes that both nodes have agreed to disconnect.
 func (s *Session) AgreeToEnd() { s.isEndAgreed = true }
 
-// IsEndAgreed reports whether they have. The peer's later packets are then of no account.
+// IsEndAgreed reports whether both nodes have agreed to disconnect. The peer's later packets are then ignored.
 func (s *Session) IsEndAgreed() bool { return s.isEndAgreed }
 
 // ProtocolAccepted notes a P_PROTOCOL that fits our options, with the peer's flags discard-my-data and dry-run.
@@ -59,10 +59,11 @@ func (s *Session) ProtocolAccepted(discards, isDryRun bool) {
 	s.peer = protocol{isKnown: true, discards: discards, isDryRun: isDryRun}
 }
 
-// KnowsProtocol reports whether that packet has come. Nothing else is taken from the data stream before it.
+// KnowsProtocol reports whether the peer's P_PROTOCOL has been accepted. No other packet of the data stream is handled
+// before it.
 func (s *Session) KnowsProtocol() bool { return s.peer.isKnown }
 
-// HandshakeEnded ends the peer's discard-my-data, which would otherwise turn a later resync round.
+// HandshakeEnded clears the peer's discard-my-data, which would otherwise reverse a later resync.
 func (s *Session) HandshakeEnded() { s.peer.discards = false }
 
 // PeerDiscards reports whether the peer gives up its data in this handshake.
@@ -74,7 +75,7 @@ func (s *Session) IsDryRun() bool { return s.peer.isDryRun }
 // PeerVerifiesBy notes the verify-alg that the peer has now.
 func (s *Session) PeerVerifiesBy(alg string) { s.peerVerifyAlg, s.knowsPeerVerifyAlg = alg, true }
 
-// PeerVerifyAlg returns that algorithm, which is "" if the peer has none. A witness never makes its own known.
+// PeerVerifyAlg returns the peer's verify-alg, which is "" if it has none. A witness never announces one.
 func (s *Session) PeerVerifyAlg() (alg string, isKnown bool) {
 	return s.peerVerifyAlg, s.knowsPeerVerifyAlg
 }

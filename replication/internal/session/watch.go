@@ -1,7 +1,8 @@
 package session
 
-// This file watches a peer that somebody waits for. It finds a dead one in less than two seconds, where DRBD's default
-// time-outs take ten seconds. A peer whose disk is slow still answers pings, and is dropped only by timeout and ko-count.
+// This file has the fast failure detection for a peer that somebody waits for. It finds a dead peer in less than two
+// seconds, where DRBD's default timeouts take ten. A peer whose disk is slow still answers pings, and is dropped only
+// by the options timeout and ko-count.
 
 // These times are in nanoseconds.
 const (
@@ -11,8 +12,9 @@ const (
 	// A Primary counts as in use for so long after it has sent data or asked for a lease.
 	primaryStaysActive = 10e9
 
-	// SilenceOfDeadPeer is how long a peer is silent at least before a vigilant node drops it. TCP repeats a packet after
-	// about 0.2, 0.6 and 1.4 seconds, and later on a link with queues. The third time ends an outage of one second.
+	// SilenceOfDeadPeer is the shortest silence after which the fast failure detection drops a peer. TCP retransmits a
+	// packet after about 0.2, 0.6 and 1.4 seconds, and later on a link with queues. The third retransmission recovers
+	// from an outage of one second.
 	SilenceOfDeadPeer = 1800e6
 )
 
@@ -44,8 +46,8 @@ func (s *Session) AbsenceAnnounced() { s.watch.peerLeaves = true }
 // ExpectsAbsence reports whether the peer has announced that. Its silence is then no sign of its death.
 func (s *Session) ExpectsAbsence() bool { return s.watch.peerLeaves }
 
-// SuspicionDue returns when a vigilant node pings its peer early, or 0 if nothing depends on that peer. isAwaited says that
-// a request waits for the peer.
+// SuspicionDue returns when the fast failure detection pings the peer early, or 0 if nothing depends on that peer.
+// isAwaited says that a request waits for the peer.
 func (s *Session) SuspicionDue(now int64, isAwaited, isPrimary bool) int64 {
 	switch {
 	case isAwaited:
@@ -59,18 +61,18 @@ func (s *Session) SuspicionDue(now int64, isAwaited, isPrimary bool) int64 {
 // IsSuspect reports whether the peer has been silent for so long that a node which waits for it would ping it.
 func (s *Session) IsSuspect(now int64) bool { return now >= s.silentSince()+silenceOfAwaitedPeer }
 
-// Doubt notes that a transaction waits for the peer, often because another node has lost it. A peer that has been silent for
-// long then gets only ping-timeout for its answer, or each node in turn would wait the whole time. That holds until its next
-// packet.
+// ShortenDeadline notes that a transaction waits for the peer, often because another node has lost it. A peer that has
+// been silent for long then gets only ping-timeout for its answer. Otherwise each node in turn would wait the whole
+// time. This holds until the peer's next packet.
 func (s *Session) Doubt() { s.watch.doubtedSince = s.silentSince() }
 
-// Spare notes that the peer stays beyond its early deadline, because quorum needs it. That holds until its next packet.
+// Spare exempts the peer from its early deadline, because quorum needs it. This holds until the peer's next packet.
 func (s *Session) Spare() { s.watch.sparedSince = s.silentSince() }
 
 // IsSpared reports whether Spare was called during the peer's present silence.
 func (s *Session) IsSpared() bool { return s.watch.sparedSince == s.silentSince() }
 
-// Reprieve gives a spared peer its time anew, because quorum no longer needs it.
+// RestartTimeout restarts the timeout of a spared peer, because quorum no longer needs it.
 func (s *Session) Reprieve(now int64) { s.watch.sparedSince, s.pings.oldestAt = 0, now }
 
 // ConflictReported notes that the peer has refused a write of the given epoch in favour of its own. DRBD 8.4 may forget to

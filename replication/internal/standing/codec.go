@@ -7,10 +7,10 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file encodes a Standing for the wire and for traces.
+// This file encodes a Report for the wire and for traces.
 
-// Size is the length of a P_STANDING's body in bytes. The body has the fields of a Standing in their order,
-// big-endian, followed by zeroes that the receiver ignores.
+// Size is the length of a P_STANDING's body in bytes. The body has the fields of a Report in their order, big-endian,
+// followed by zeroes that the receiver ignores.
 const Size = 96
 
 // Encode returns the body of a P_STANDING.

@@ -24,14 +24,15 @@ const (
 	Foremost             // The disk's node was Primary, and applications saw data that other disks may lack.
 )
 
-// Stamp names the data of a disk within their generation. Disks with equal stamps have equal data.
+// Stamp identifies the data of a disk within their generation, like a position in a log of writes. Disks with equal
+// stamps have equal data.
 type Stamp struct {
 	Rank Rank
-	Line uint64 // A random number, drawn when nobody knew what the disk holds.
-	At   uint64 // How far the writes have got since then.
+	Line uint64 // A random ID of the sequence of writes. A new one is chosen when the disk's exact content is unknown.
+	At   uint64 // The position in that sequence.
 }
 
-// Less reports whether a disk with stamp s gives way to one with stamp o.
+// Less reports whether a disk with the stamp s is the target of a resync with a disk that has the stamp o.
 func (s Stamp) Less(o Stamp) bool {
 	return cmp.Or(cmp.Compare(s.Rank, o.Rank), cmp.Compare(s.At, o.At), cmp.Compare(s.Line, o.Line)) < 0
 }
@@ -39,10 +40,10 @@ func (s Stamp) Less(o Stamp) bool {
 // Same reports whether both stamps name the same data.
 func (s Stamp) Same(o Stamp) bool { return s.Line == o.Line && s.At == o.At }
 
-// Flags are the yes-or-no facts of a Standing.
+// Flags are the boolean fields of a Report.
 type Flags uint16
 
-// Each flag describes the sender of a Standing, or the sender's disk.
+// Each flag describes the sender of a Report, or the sender's disk.
 const (
 	Primary  Flags = 1 << iota
 	Leads          // The sender is a Primary that has data. Shown and Stamp name those data.
@@ -55,7 +56,7 @@ const (
 	Declines       // The sender wants no resync from the receiver.
 	Turns          // The sender is a Primary that is about to begin a generation.
 	Lone           // The sender knows no node but the receiver.
-	Patient        // The sender can do without the receiver's writes while much of a resync from the receiver is left.
+	Patient        // The receiver may withhold its writes from the sender while much of a resync from the receiver is left.
 	Returns        // The sender is a Primary whose engine ends as planned. Its applications wait for the next engine.
 	// The sender can use P_FLUSH_REQUESTS with each of its Primaries, to learn when the receiver has reported
 	// all their writes.
@@ -72,7 +73,7 @@ func (f Flags) If(on bool) Flags {
 	return 0
 }
 
-// ResyncFlags are the yes-or-no facts of a Standing that the first releases did not have. Those send none of
+// ResyncFlags are the boolean fields of a Report that the first releases did not have. Those releases send none of
 // them, and ignore the ones that they receive.
 type ResyncFlags uint8
 
@@ -86,8 +87,8 @@ const (
 	Waits      // The sender's disk is Inconsistent, and needs data that the receiver has.
 	// The sender was demoted without quorum. It wants a resync even from a disk that seems equal to its own.
 	Rechecks
-	// The sender does not know yet which other nodes have some writes that came before its stamp. Sure cannot
-	// say that, because the positions of the stamp may begin after those writes.
+	// The sender does not know yet which other nodes have some writes that came before its stamp. TrackedUpTo cannot
+	// express that, because the positions of the stamp may begin after those writes.
 	Unsure
 	Hangs // A disk of the sender, of any volume, has work, and has completed nothing for some seconds.
 )
@@ -100,7 +101,7 @@ func (f ResyncFlags) If(on bool) ResyncFlags {
 	return 0
 }
 
-// Standing is what a node tells one peer about a volume. The node sends it whenever a part of it has changed.
+// Report is the status report that a node sends to one peer about a volume, whenever a part of it has changed.
 type Standing struct {
 	Disk    state.Disk
 	Flags   Flags
@@ -129,8 +130,8 @@ type Standing struct {
 	Memory Memory
 }
 
-// Memory is what the nodes of a volume without a record say about storing the newest generation. Releases before 0.6 say
-// nothing, and ignore it.
+// StoreFlags coordinate the storing of the newest generation among the nodes of a volume without a record. Releases
+// before 0.6 neither send nor read them.
 type Memory uint8
 
 // These are the flags of Memory.
@@ -139,8 +140,8 @@ const (
 	WouldForget                    // The receiver asks for that, and the sender has not done it yet.
 )
 
-// Need is a Primary's word on whether it keeps its quorum if the receiver leaves it in order. The receiver
-// cannot work that out, because the Primary may reach other nodes than the receiver does.
+// Need says whether a Primary keeps its quorum if the receiver leaves it in order. The receiver cannot work that out,
+// because the Primary may reach other nodes than the receiver does.
 type Need uint8
 
 // The values of Need.
@@ -191,16 +192,16 @@ func Forgets(self, peer *Standing, marked uint64) bool {
 	return self.Writers == peer.Writers && self.Is(Follows) && peer.Is(Follows) && peer.IsSureOf(marked)
 }
 
-// Gives reports whether source has data that target lacks, and may send them now. kin is what the target's
-// generation is to the source's. The source must be Firm, or it could turn out to be the worse disk after a
+// ShouldResync reports whether source has data that target lacks, and may send them now. relation is how the target's
+// generation relates to the source's. The source must be Durable, or it could turn out to be the worse disk after a
 // power cut.
 func Gives(source, target *Standing, kin uuid9.Kin) bool {
 	helps := Serves(source, target) || target.Says(MakesDo) && Improves(source, target, kin)
 	return MayTake(target, kin) && Lacks(source, target, kin) && helps && source.Is(Firm)
 }
 
-// MayTake is the part of Gives that does not depend on the source's standing. It is false for most peers most of
-// the time, so a source asks it before it works out its own standing.
+// MayTake is the part of ShouldResync that does not depend on the source's report. It is false for most peers most of
+// the time, so a source checks it before it builds its own report.
 func MayTake(target *Standing, kin uuid9.Kin) bool {
 	mayBeBehind := kin == uuid9.Older || kin == uuid9.Same && target.Disk != state.UpToDate
 	return mayBeBehind && !target.Is(Declines)

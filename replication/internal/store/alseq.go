@@ -6,10 +6,10 @@ import (
 	"github.com/urbd/urbd/replication/md"
 )
 
-// This file keeps the disk's tally of its transactions, by which peers find out a disk that was set back to an older
-// image (rule 35 of the protocol).
+// This file keeps the sequence number of the disk's activity log. Peers remember it, and so detect a disk that was
+// rolled back to an older image (rule 35).
 
-// tallyLeap is more transactions than a disk stores between an attach and a detach.
+// alSeqLeap exceeds the number of transactions that a disk stores between an attach and a detach.
 const tallyLeap = 1 << 36
 
 type tally struct {
@@ -19,16 +19,16 @@ type tally struct {
 	latest  actlog.Tally
 	storing actlog.Tally // The tally of the transaction in flight.
 
-	// The counts between found and first were left out, so no peer can have seen one of them on this disk. found is
-	// the count at the attach. first is that of the first transaction since then, or 0.
+	// The counts between found and first were skipped, so no peer can have seen one of them on this disk. found is the
+	// count at the attach. first is the count of the first transaction since then, or 0.
 	found, first uint64
 
 	due     bool // A transaction is needed only to store the tally.
-	leaping bool // The disk is being marked as dirty all over. Peers are told no tally until the count has leapt.
+	leaping bool // The whole disk is being marked as dirty. Peers get no sequence number until the count has leapt.
 }
 
-// NeedsRandom reports whether the next transaction raises the tally by a random amount. The first one after an attach
-// does, so that a disk that is written after it was set back does not reach its lost counts again.
+// NeedsRandom reports whether the next transaction raises the sequence number by a random amount. The first one after
+// an attach does, so that a disk that is written after a rollback does not reach its lost counts again.
 func (s *Store) NeedsRandom() bool { return s.tally.latest.Disk != 0 && s.tally.first == 0 }
 
 // count returns the tally of the next transaction.
@@ -61,32 +61,32 @@ func (s *Store) BecomesTarget() { s.CountWrites() }
 // CountWrites asks for a transaction after writes that may have needed none, so that the tally grows.
 func (s *Store) CountWrites() { s.tally.due = s.tally.due || s.tally.latest.Disk != 0 }
 
-// mayStoreTally reports whether the log may take a transaction that no write asks for. A log that is marked as
-// clean must have none, because the next attach would not make it anew, and would number from 0 again.
+// mayStoreALSeq reports whether the log may take a transaction that no write asks for. A log that is marked as clean
+// must have none, because the next attach would not initialise it, and would number its transactions from 0 again.
 func (s *Store) mayStoreTally() bool { return !s.move.isWanted && s.super.Flags&md.ALClean == 0 }
 
-// Name returns the name that the disk has in its tally, or 0 if it keeps no tally.
+// DiskID returns the ID that the disk has in its sequence number, or 0 if it has none.
 func (s *Store) Name() uint64 { return s.tally.latest.Disk }
 
-// BeginTally begins the tally of a disk that has none, under a random name.
+// BeginALSeq gives a disk its first sequence number, with a random ID.
 func (s *Store) BeginTally(random uint64) { s.tally.latest.Disk, s.tally.due = random|1, true }
 
 // HasStoredTally reports whether a transaction with a tally is stable.
 func (s *Store) HasStoredTally() bool { return s.tally.stored.Disk != 0 }
 
-// Tally returns the tally that peers may be told. ok is false if there is none.
+// ALSeq returns the sequence number that may be sent to peers. ok is false if there is none.
 func (s *Store) Tally() (told actlog.Tally, ok bool) {
 	switch t := &s.tally; {
 	case !s.IsOpen() || t.leaping || t.stored.Count < t.found:
 		return actlog.Tally{}, false
-	case t.stored.Disk == 0: // The disk has stored no count yet. Its new name tells the peers that it is another disk.
+	case t.stored.Disk == 0: // The disk has stored no count yet. Its new ID tells the peers that it is another disk.
 		return actlog.Tally{Disk: t.latest.Disk}, true
 	default:
 		return t.stored, true
 	}
 }
 
-// HasLost reports whether a tally that a peer has seen is of a transaction that this disk had, and does not have.
+// HasLost reports whether a peer has seen a transaction of this disk that the disk no longer has.
 func (s *Store) HasLost(seen actlog.Tally) bool {
 	t := &s.tally
 	if !s.IsOpen() || t.leaping || seen.Disk != t.latest.Disk {
@@ -95,12 +95,12 @@ func (s *Store) HasLost(seen actlog.Tally) bool {
 	return cluster.Counts{Found: t.found, First: t.first, Latest: t.latest.Count}.Lack(seen.Count)
 }
 
-// BeginLeap notes that the whole disk is being marked as dirty. It has no tally to tell until EndLeap.
+// BeginLeap notes that the whole disk is being marked as dirty. It reports no sequence number until EndLeap.
 func (s *Store) BeginLeap() { s.tally.leaping = true }
 
-// EndLeap raises the tally above every count that the disk may have had, so that no peer detects the same setback a
-// second time. isMarked says that the meta data on disk now say that any block may differ; otherwise the tally
-// stays. seen are the tallies that peers have seen.
+// EndLeap raises the sequence number above every count that the disk may have had, so that no peer detects the same
+// rollback twice. isMarked says that the meta data on disk now say that any block may differ; otherwise the number
+// stays. seen are the sequence numbers that peers have seen.
 func (s *Store) EndLeap(isMarked bool, seen []actlog.Tally) {
 	t := &s.tally
 	t.leaping = false

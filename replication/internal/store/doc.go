@@ -1,9 +1,10 @@
 // Package store keeps the meta data of one attached disk, and orders their writes: the superblock, the bitmap, the
-// activity log with its tally, and the findings of verifies.
+// activity log with its sequence number, and the findings of verifies.
 //
-// A Store begins at an attach (Open) and ends at the detach (Close). It is never used for the next disk, so whoever
-// holds a Store knows by IsOpen whether its work still counts. A closed Store has no bitmap and no log. It still says
-// what its superblock had last, because a volume without a disk goes by that for its size and for the disks it has met.
+// A Store begins at an attach (Open) and ends at the detach (Close). It is never used for the next disk, so a callback
+// that holds a Store can check IsOpen to see whether its work still counts. A closed Store has no bitmap and no log. It
+// still returns the last content of its superblock, from which a volume without a disk takes its size and the disks
+// that it has met.
 //
 // The package is pure. The caller queues jobs, asks Next which one may start, and starts it. Each start and each
 // completion returns a Todo: the I/O to issue, or the job that has ended.
@@ -19,11 +20,11 @@
 //  4. PRIMARY_IND is cleared only after a write of the bitmap during which nobody used the log.
 //  5. A slot that gets all bits has a flag in the superblock until those bits are written.
 //  6. After a failed flush no job writes anything but a superblock that says Inconsistent.
-//  7. While the meta data move, no superblock vouches for a bitmap that is not whole.
+//  7. While the meta data move, no superblock declares an incomplete bitmap valid.
 //  8. The continuation of each job runs exactly once. It gets false if the job has failed, or the disk has gone.
 //
-// The questions about what is stored allow for a crash at this moment, after which an attach may find the superblock
-// that is being written or the one before it.
+// The methods that report what is stored allow for a crash at this moment, after which an attach may find either the
+// superblock that is being written or the one before it.
 //
 // These calls would break an invariant, and panic:
 //

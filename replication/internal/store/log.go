@@ -62,8 +62,8 @@ type LogOptions struct {
 	Updates bool   // al-updates
 }
 
-// WantLog notes that an administrator asks for other options than those in use, or has taken such a wish back. If the
-// result is true, a change begins: the caller stops all writes, and calls SaveLog when the log is idle.
+// WantLog notes the options that an administrator has asked for. If the result is true, they differ from those in use
+// and a change begins: the caller stops all writes, and calls SaveLog when the log is idle.
 func (s *Store) WantLog(wanted, inUse LogOptions) (begins bool) {
 	begins = s.nextLog == nil && wanted != inUse
 	if begins || s.nextLog != nil {
@@ -72,11 +72,12 @@ func (s *Store) WantLog(wanted, inUse LogOptions) (begins bool) {
 	return begins
 }
 
-// SaveLog makes the present log needless, and then ends the change with the options that were last asked for.
+// SaveLog stores everything that the present log protects, so that the log can be replaced. It then ends the change,
+// and passes the options that were last asked for to then.
 //
-// After a crash the log would have stood for bits that are in memory only, and for data in a volatile cache; under
-// al-updates no, a full resync would have. So the bitmap is written and the data are flushed. The first transaction of
-// the new log, or the superblock, makes the bitmap stable.
+// After a crash, the log would have covered bits that are only in memory, and data in a volatile cache. Under
+// al-updates no, a full resync would have covered them. So SaveLog writes the bitmap and flushes the data. The first
+// transaction of the new log, or the superblock, makes the bitmap stable.
 func (s *Store) SaveLog(then func(ok bool, wanted LogOptions)) {
 	s.WriteBitmap(nil)
 	s.FlushData(func(ok bool) {
@@ -86,8 +87,8 @@ func (s *Store) SaveLog(then func(ok bool, wanted LogOptions)) {
 	})
 }
 
-// ReplaceLog replaces the log that SaveLog has made needless. The new log goes on counting where the old one ends,
-// which would otherwise be taken for the newer one. Mirrors drbd_check_al_size.
+// ReplaceLog replaces the log after SaveLog. The new log continues the transaction numbers of the old one, which a
+// replay would otherwise take for the newer log. Mirrors drbd_check_al_size.
 func (s *Store) ReplaceLog(extents uint32) {
 	s.mustBeOpen()
 	number := s.log.Number()

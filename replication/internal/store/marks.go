@@ -111,12 +111,13 @@ func (s *Store) OweFullSync(node, slot int, then func(ok bool)) {
 	})
 }
 
-// OweFullSyncLater sets only that flag, for a node that is not configured. It gets its bits when it is.
+// OweFullSyncLater sets only the flag for a full resync, for a node that is not configured. The bits are set when the
+// node is configured.
 func (s *Store) OweFullSyncLater(node int) {
 	s.changePeerFlags(node, s.super.Peers[node].Flags|md.PeerFullSync)
 }
 
-// OwesFullSync reports whether that flag is set.
+// OwesFullSync reports whether a node has the flag for a full resync.
 func (s *Store) OwesFullSync(node int) bool { return s.super.Peers[node].Flags&md.PeerFullSync != 0 }
 
 // Shortages counts the changes for which the bitmap had no memory, and marked coarsely.

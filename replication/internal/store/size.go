@@ -10,7 +10,7 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file changes the size of the bitmap, and moves the meta data to another place.
+// This file changes the size of the bitmap, and moves the meta data to another location.
 
 // Resize is a change of the volume's size.
 type Resize struct {
@@ -18,7 +18,7 @@ type Resize struct {
 	IsClean  bool // New space needs no resync, so it gets no bits.
 }
 
-// DeviceMeasured takes memory for the bitmap of a backing device that has been measured again.
+// DeviceMeasured gives the Store memory for a larger bitmap, after the size of the backing device was read again.
 func (s *Store) DeviceMeasured(spare []uint64) { s.spare = spare }
 
 // MayStayClear reports whether the bitmap of a new disk may begin without a set bit. DRBD sets them all at
@@ -80,7 +80,7 @@ func (s *Store) markOldLastBlock(r Resize) {
 
 // move is how far a move has got.
 type move struct {
-	isWanted bool // From BeginMove until the bitmap is whole at the new place.
+	isWanted bool // It is true from BeginMove until the bitmap is complete at the new location.
 	stage    moveStage
 	oldSuper uint64 // The byte at which the superblock was before the move.
 }
@@ -135,8 +135,8 @@ func (s *Store) SwitchPlace(to Place, r Resize) {
 	s.bm.MarkAllDirty()
 }
 
-// FillPlace writes a fresh activity log and the whole bitmap to the new place, ends the move, and calls then. The next
-// superblock vouches for both again.
+// FillLocation writes a fresh activity log and the whole bitmap to the new location, ends the move, and calls then. The
+// next superblock declares both valid again.
 func (s *Store) FillPlace(then func(ok bool)) {
 	s.add(job{freshLog, nil})
 	s.WriteBitmap(func(ok bool) {

@@ -92,10 +92,10 @@ func (s *Store) Findings() *findings.List { return &s.findings }
 // Layout returns where the meta data lie.
 func (s *Store) Layout() md.Layout { return s.layout }
 
-// IsApart reports whether the meta data are on a device of their own. Making them stable then does not flush the cache
-// of the data device. So the data must be flushed before their extents leave the activity log. Otherwise this disk
-// could lose cached writes that the peer has reported stable, and the replicas would differ in extents that no node
-// remembers.
+// IsExternal reports whether the meta data are on a device of their own. Making them stable then does not flush the
+// cache of the data device. So the data must be flushed before their extents leave the activity log. Otherwise this
+// disk could lose cached writes that the peer has reported stable, and the replicas would differ in extents that no
+// node remembers.
 func (s *Store) IsApart() bool { return s.layout.AL > s.layout.Superblock }
 
 // BlockResynced notes that a resync has written a block, or has found it equal. Its bit is about to be cleared.

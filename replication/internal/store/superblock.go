@@ -19,10 +19,11 @@ func (s *Store) Flags() md.Flags { return s.super.Flags }
 // Size returns the volume's size as the superblock has it, or 0 if no size was ever agreed on.
 func (s *Store) Size() unit.Sector { return s.super.EffectiveSize }
 
-// Seal returns the seal of the superblock in memory.
+// ChecksumEpoch returns the checksum epoch of the superblock in memory.
 func (s *Store) Seal() md.Seal { return s.super.Seal }
 
-// ChangeSeal has the superblock written with another seal, and calls then when that is stable or has failed.
+// ChangeChecksumEpoch writes the superblock with another checksum epoch, and calls then when the write is stable or has
+// failed.
 func (s *Store) ChangeSeal(to md.Seal, then func(ok bool)) {
 	s.super.Seal = to
 	s.Sync(then)
@@ -120,10 +121,10 @@ func (s *Store) changePeerFlags(node int, to md.PeerFlags) {
 	rec.Flags, s.dirty = to, s.dirty || to != rec.Flags
 }
 
-// Excuse notes that the disk of a node that is not configured counts as Outdated.
+// MarkOutdated marks the disk of a node that is not configured as Outdated, which excludes it from quorum.
 func (s *Store) Excuse(node int) { s.changePeerFlags(node, s.super.Peers[node].Flags|md.PeerOutdated) }
 
-// EndExcuse takes that back.
+// UnmarkOutdated undoes MarkOutdated.
 func (s *Store) EndExcuse(node int) {
 	s.changePeerFlags(node, s.super.Peers[node].Flags&^md.PeerOutdated)
 }
@@ -191,7 +192,8 @@ func (s *Store) HasStoredGeneration(gen uint64) bool {
 // MayHaveExcused returns the nodes that an attach after a crash may find as Outdated.
 func (s *Store) MayHaveExcused() nodes.Set { return s.stored.excused | s.newest().excused }
 
-// LastStored returns the flags, the generation and the excused nodes of the last superblock that is known to be stable.
+// LastStored returns the flags, the generation and the Outdated nodes of the last superblock that is known to be
+// stable.
 func (s *Store) LastStored() (flags md.Flags, gen uint64, excused nodes.Set) {
 	return s.stored.flags, s.stored.gen, s.stored.excused
 }

@@ -134,7 +134,7 @@ func (s *Store) StartSuperblock(dev Device, g *Generations) *Todo {
 // needed no transaction, and nobody would see that the disk was set back.
 func (s *Store) takeFindings() {
 	was := s.super.Findings
-	s.super.Findings = md.Findings{} // A new seal may have made the room smaller.
+	s.super.Findings = md.Findings{} // A new checksum epoch may have made the room smaller.
 	s.findings.BeginStore(s.super.RoomForFindings())
 	s.tally.due = s.tally.due || s.super.Findings != was && s.tally.latest.Disk != 0
 }

@@ -12,18 +12,18 @@ const (
 	pauseOfARequest = 1e6
 )
 
-// Courtesy says how many resync requests a source may serve at a time while applications use the volume.
+// Throttle says how many resync requests a source may serve at a time while applications use the volume.
 //
-// An application's request is called disturbed if a resync request was served while it ran. Courtesy learns the
-// usual latency from undisturbed requests, and charges disturbed requests to two accounts. The first account allows
-// one request in 200 to take more than 1.75 times the usual 99th percentile. The second allows requests to take 1.5
-// times as long as usual on average. While an account is overdrawn, the resync pauses and the usual latency is
-// measured again.
+// An application's request is called disturbed if a resync request was served while it ran. Throttle measures the usual
+// latency on undisturbed requests, and charges disturbed requests to two accounts. The first account allows one request
+// in 200 to take more than 1.75 times the usual 99th percentile. The second allows requests to take 1.5 times as long
+// as usual on average. While an account is overdrawn, the resync pauses and the usual latency is measured again.
 //
-// An application that pauses between its requests hardly notices a delay that is shorter than those pauses. So a request
-// may take the usual pause longer before it counts as late, and half of each pause is added to the second account. The
-// application keeps two thirds of its speed in any case. Pauses also count as requests. Otherwise one late request would
-// stop the resync for five seconds beside 40 requests a second, and the resync would take half a minute to gain speed.
+// An application that pauses between its requests hardly notices a delay that is shorter than those pauses. So a
+// request may take the usual pause longer before it counts as late, and half of each pause is added to the second
+// account. The application keeps two thirds of its speed in any case. Pauses also count as requests. Otherwise one late
+// request would stop the resync for five seconds beside 40 requests a second, and the resync would take half a minute
+// to gain speed.
 type Courtesy struct {
 	seen       int64 // The undisturbed requests so far, up to samples.
 	mean, tail int64 // The mean and the 99th percentile of the latency of undisturbed requests, in ns.
@@ -77,8 +77,8 @@ func (c *Courtesy) Answered(took, pause int64, disturbed bool) {
 	}
 }
 
-// learn follows the mean and the 99th percentile of undisturbed requests. The percentile rises a
-// hundred times as fast as it falls, so it rests where one request in a hundred is above it.
+// observe updates the mean and the 99th percentile of undisturbed requests. The estimate of the percentile rises a
+// hundred times as fast as it falls, so it settles where one request in a hundred is above it.
 func (c *Courtesy) learn(took int64) {
 	if c.seen < samples {
 		c.seen++

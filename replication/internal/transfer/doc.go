@@ -1,12 +1,12 @@
 // Package transfer chooses and paces the blocks of one resync or verify, and knows which answers still count.
 //
 // A Resync or a Verify begins when the replication state enters it, and ends when that state is left. It is never used
-// for the next one. Each request and each late callback holds the Life of its transfer, and learns from HasEnded that its
-// work no longer counts: its answer then frees a buffer, and clears no bit. An ended transfer stays with its peer device
-// until the next one starts, for its figures and for what StartResync and StartVerify hand over.
+// for the next one. Each request and each late callback holds the Lifetime of its transfer. If HasEnded is true, the
+// answer only frees its buffer, and clears no bit. An ended transfer stays with its peer device until the next one
+// starts, for its statistics and for what StartResync and StartVerify take over.
 //
-// Traffic lives as long as the connection. It has the requests and the acks that are on their way, which outlast their
-// transfer. An ack carries no name of its resync on the wire, so Traffic says for each block whether its ack counts.
+// Traffic lives as long as the connection. It has the requests and acks in flight, which may outlast their transfer. On
+// the wire an ack does not name its resync, so Traffic says for each block whether its ack counts.
 //
 // The package is pure. Times are nanoseconds on the caller's clock. The caller owns the bitmap, sends the packets,
 // chooses the source, and decides when a resync is complete.

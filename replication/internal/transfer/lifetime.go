@@ -5,9 +5,9 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file has what a resync and a verify share: their life, and the pace of their requests.
+// This file has what a resync and a verify share: their lifetime, and the pace of their requests.
 
-// Life is the part of a transfer that its late work holds.
+// Lifetime lets requests and callbacks check whether their transfer is still running.
 type Life struct {
 	hasEnded bool
 	isActive bool
@@ -72,9 +72,9 @@ type Control struct {
 	IsInUse bool   // Applications are at work on this node.
 }
 
-// control lets DRBD's controller give the credit. If all earlier requests were answered within the tick, the link can
+// control lets DRBD's controller set the credit. If all earlier requests were answered within the tick, the link can
 // deliver more, and the cautious controller would need minutes to find out how much. The credit is then at least
-// doubled, unless applications are at work here. The source protects its own.
+// doubled, unless applications use this node. The source throttles for its own applications.
 func (p *pace) control(c *Control) {
 	in, least := int64(p.arrived), int64(0)
 	if c.Asked == 0 && !c.IsInUse {
@@ -86,7 +86,7 @@ func (p *pace) control(c *Control) {
 // unlimited is the credit of a tick without a limit, in sectors.
 const unlimited = 1 << 60
 
-// allow gives the credit of a tick whose speed urbd chooses. limit is in KiB/s, or 0.
+// allow sets the credit of a tick whose speed urbd chooses. limit is in KiB/s, or 0.
 func (p *pace) allow(limit uint32) {
 	p.controller.Want, p.arrived = p.arrived*10/2, 0
 	if limit == 0 {

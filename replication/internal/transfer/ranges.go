@@ -11,10 +11,11 @@ import (
 const (
 	// LongestRange is the most sectors of one request.
 	LongestRange = 1 << 20 / unit.SectorSize
-	// gentleRange is the most sectors that are under way beside applications.
+	// gentleRange is the most sectors in flight while applications use the volume.
 	gentleRange = 128 << 10 / unit.SectorSize
-	// Beside applications the verify rests so many times as long as its requests have taken, so that it has the disks for
-	// a fifth of the time. With longestRest, in ns, it still makes about the 250 KiB/s of the default c-min-rate.
+	// While applications use the volume, the verify pauses this many times as long as its requests have taken, so that
+	// it has the disks for a fifth of the time. With maxPause, in ns, it still makes about the 250 KiB/s of the default
+	// c-min-rate.
 	restsPerWork = 4
 	longestRest  = 500e6
 )
@@ -29,7 +30,7 @@ type ranges struct {
 	restsUntil int64
 }
 
-// Doubt takes back an open range that was not shown to be equal.
+// Recheck closes an open range that was not shown to be equal, and queues its blocks to be compared one by one.
 func (v *Verify) Doubt(r Span) {
 	v.close(r)
 	if !v.isTarget {
@@ -37,7 +38,7 @@ func (v *Verify) Doubt(r Span) {
 	}
 }
 
-// askDoubted returns the next block of the doubted ranges.
+// nextRecheck returns the next block of the ranges in toRecheck.
 func (v *Verify) askDoubted() Span {
 	d := &v.doubted[0]
 	r := Span{d.From, min(d.From+unit.SectorsPerBit, d.End)}
@@ -84,7 +85,7 @@ func (v *Verify) Room(now int64, longest unit.Sector, givesWay bool) unit.Sector
 	return min(gentleRange, longest)
 }
 
-// NextAsk returns the time of the next tick, or the end of a rest if that comes earlier.
+// NextAsk returns the time of the next tick, or the end of a pause if that comes earlier.
 func (v *Verify) NextAsk(now int64) int64 {
 	if now < v.restsUntil {
 		return min(v.restsUntil, v.nextTick)

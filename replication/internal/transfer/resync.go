@@ -11,7 +11,8 @@ import (
 // Resync is one resynchronisation of a volume with a peer.
 type Resync struct {
 	Life
-	// entering is the resync, this one or an earlier one, that has made us a target and whose state is not stored yet.
+	// entering is the resync that has made us a target, while that state is not stored yet. It may be this resync or an
+	// earlier one.
 	entering    *Resync
 	isFinishing bool // The last ping, or in a cluster the last flush, is under way.
 	isStoring   bool // The resync has ended, and what it has brought about is being made stable.
@@ -35,9 +36,9 @@ type Start struct {
 	IsOffered  bool   // We are the source, and the resync follows our last offer.
 }
 
-// StartResync returns a new, active resync. Three things of the one before it last longer: a state that is not stored
-// yet, the time of the last offer, and whether bits have been set since that offer, because the target may have stored
-// its bitmap before it heard of them.
+// StartResync returns a new, active resync. It takes over three things from the previous one: a state that is not
+// stored yet, the time of the last offer, and whether bits have been set since that offer. The last matters because the
+// target may have stored its bitmap before it heard of those bits.
 func StartResync(before *Resync, st Start) *Resync {
 	before.mustHaveEnded()
 	return &Resync{isActive: true, entering: before.entering, pace: newPace(st.Blocks, st.Now),
@@ -65,13 +66,13 @@ func (s *Resync) Fail(r Span) { s.failed += r.blocks() }
 // Failed returns how many blocks have failed.
 func (s *Resync) Failed() uint64 { return s.failed }
 
-// HasBlocksLeft reports whether so many set bits are more than the blocks that have failed.
+// HasBlocksLeft reports whether the given number of set bits exceeds the number of blocks that have failed.
 func (s *Resync) HasBlocksLeft(bits uint64) bool { return bits > s.failed }
 
 // FoundEqual counts the blocks of a range whose checksums were equal.
 func (s *Resync) FoundEqual(r Span) { s.equal += r.blocks() }
 
-// Progress returns the figures of the resync, with so many bits still set.
+// Progress returns the statistics of the resync. bits is the number of bits that are still set.
 func (s *Resync) Progress(now int64, bits uint64) Progress {
 	p := s.progress(now, bits-min(bits, s.failed))
 	p.Failed, p.Equal, p.Paused = s.failed, s.equal, s.paused
@@ -81,7 +82,7 @@ func (s *Resync) Progress(now int64, bits uint64) Progress {
 // BeginFinishing notes that the last ping or flush is under way, after which the resync may end.
 func (s *Resync) BeginFinishing() { s.isFinishing = true }
 
-// EndFinishing notes that it has been answered.
+// EndFinishing notes that the last ping or flush has been answered.
 func (s *Resync) EndFinishing() { s.isFinishing = false }
 
 // MayFinish reports whether the resync is active, and no last ping or flush is under way.
@@ -91,10 +92,10 @@ func (s *Resync) MayFinish() bool { return s.isActive && !s.isFinishing }
 // being flushed, and on a source the superblock is being written.
 func (s *Resync) BeginStoringEnd(asSource bool) { s.isStoring, s.source.hasFinished = true, asSource }
 
-// EndStored notes that this has ended.
+// EndStored notes that the end of the resync is stable.
 func (s *Resync) EndStored() { s.isStoring = false }
 
-// IsStoringEnd reports whether that is under way on this side.
+// IsStoringEnd reports whether the end of the resync is being stored on the given side.
 func (s *Resync) IsStoringEnd(asSource bool) bool {
 	return s.isStoring && s.source.hasFinished == asSource
 }

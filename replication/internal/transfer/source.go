@@ -7,7 +7,8 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file has the source of a resync: what the target's words are worth, and which writes are kept from it.
+// This file has the source of a resync: which messages of the target still count, and which writes are withheld from
+// it.
 
 type source struct {
 	offeredAt int64 // When we last offered an urbd peer of a cluster a resync.
@@ -34,7 +35,7 @@ func (s *Resync) OfferedAt(now int64) { s.source.isMarked, s.source.offeredAt = 
 // IsAfterOffer reports whether a write that started at that time is newer than such an offer.
 func (s *Resync) IsAfterOffer(start int64) bool { return start >= s.source.offeredAt }
 
-// This part follows the target to its end.
+// This part tracks the target until it ends the resync.
 
 // TargetAsked notes that the target has asked for a block. Its requests and its states share one stream, so a report
 // of the end that came before the first request was sent before this resync began.
@@ -50,7 +51,7 @@ func (s *Resync) WasAsked() bool { return s.source.wasAsked }
 // TargetEnded notes the disk state with which the target has ended the resync, once all its acks have arrived.
 func (s *Resync) TargetEnded(disk state.Disk) { s.source.said = disk }
 
-// TargetsEnd returns that state, or Diskless.
+// TargetsEnd returns the disk state from TargetEnded, or Diskless.
 func (s *Resync) TargetsEnd() state.Disk { return s.source.said }
 
 // TargetHasAll notes that the target of a pair is UpToDate. If it has asked for a block, what we counted as failed
@@ -67,7 +68,7 @@ func (s *Resync) TargetHasAll() {
 // target reports that at the end.
 func (s *Resync) AwaitOldRefusals() { s.source.oldRefusals = true }
 
-// OldRefusalsArrived is called when a ping has been answered, which they all precede.
+// OldRefusalsArrived is called when a ping has been answered, because all old refusals precede that answer.
 func (s *Resync) OldRefusalsArrived() { s.source.oldRefusals = false }
 
 // TargetRefused counts a range that the target could not write.
@@ -87,7 +88,7 @@ func (s *Resync) OwnWriteFailed(r Span) {
 	s.source.lacks = r
 }
 
-// Lacks returns a range that covers all such writes. It is zero if there were none.
+// Lacks returns a range that covers all writes of OwnWriteFailed. It is zero if there were none.
 func (s *Resync) Lacks() Span { return s.source.lacks }
 
 // TargetMissedWrite notes that the target has missed a write of ours.
@@ -99,7 +100,7 @@ func (s *Resync) MayTrustChecksums() bool { return !s.source.missedWrite }
 // WriterLost notes that we have lost a Primary before it said who has its last writes.
 func (s *Resync) WriterLost() { s.source.hasLostWriter = true }
 
-// HasLostWriter reports whether that has happened during this resync.
+// HasLostWriter reports whether WriterLost was called during this resync.
 func (s *Resync) HasLostWriter() bool { return s.source.hasLostWriter }
 
 // TargetMissedThirdWrite notes that bits were set for a third node's write, and that the target is told of them. From
@@ -121,7 +122,8 @@ func (s *Resync) Watch(r Span) {
 
 func (src *source) unwatch(r Span) { src.unchanged = slices.DeleteFunc(src.unchanged, r.overlaps) }
 
-// TakeAck takes the target's word that a range is equal to ours, and reports whether a bit there may be newer than that.
+// TakeAck handles the target's ack that a range is equal to ours, and reports whether a bit in that range may be newer
+// than the ack.
 func (s *Resync) TakeAck(r Span) (mayBeStale bool) {
 	mayBeStale = s.source.isMarked && !slices.Contains(s.source.unchanged, r)
 	s.source.unwatch(r)
@@ -144,7 +146,7 @@ type withheld struct {
 	pass       uint64      // The bits that were left when this pass began.
 }
 
-// BeginWithholding starts to withhold writes, if so many bits are much to do.
+// BeginWithholding starts to withhold writes, if the number of dirty bits is large.
 func (s *Resync) BeginWithholding(bits uint64) {
 	if bits > fewBlocks {
 		s.source.withheld = withheld{on: true, pass: bits}
@@ -160,7 +162,7 @@ func (s *Resync) IsServing(r Span) bool {
 	return slices.ContainsFunc(s.source.withheld.served, r.overlaps)
 }
 
-// Serve notes a request of the target, with so many bits left.
+// Serve notes a request of the target. bits is the number of dirty bits that are left.
 func (s *Resync) Serve(r Span, bits uint64) {
 	w := &s.source.withheld
 	if !w.on {

@@ -39,8 +39,8 @@ func (s *Resync) Enter() { s.isActive, s.entering = false, s }
 // IsEntering reports whether our state as a target is not on disk yet.
 func (s *Resync) IsEntering() bool { return s.entering != nil }
 
-// Entered is called on the present resync when the state of the resync which is stored. It returns false if a later
-// one has made us a target since, and waits for its own state.
+// Entered is called on the present resync when the target state of the resync which has been stored. It returns false
+// if a later resync has made us a target since, and waits for its own state to be stored.
 func (s *Resync) Entered(which *Resync) bool {
 	if s.entering != which {
 		return false
@@ -99,7 +99,7 @@ func (s *Resync) ComeBack() { s.target.again = true }
 // restAfterBadBlock is the pause before a pass that asks again for a block which the source could not read.
 const restAfterBadBlock = 1e9
 
-// SourceCannotRead notes such a block.
+// SourceCannotRead notes that the source could not read a block, so that a later pass asks for it again.
 func (s *Resync) SourceCannotRead(now int64) {
 	s.target.again, s.target.restsUntil = true, now+restAfterBadBlock
 }
@@ -156,7 +156,7 @@ func (s *Resync) ExpectsZeroes() bool {
 // BlockWritten counts an answer that our disk has written.
 func (s *Resync) BlockWritten() { s.target.written++ }
 
-// Written returns that count.
+// Written returns how many answers our disk has written.
 func (s *Resync) Written() uint64 { return s.target.written }
 
 // NothingLeft notes that the target of a cluster has nothing left to ask for, and reports whether that is news.
@@ -165,19 +165,19 @@ func (s *Resync) NothingLeft() (isNews bool) {
 	return isNews
 }
 
-// MoreLeft takes that back.
+// MoreLeft undoes NothingLeft.
 func (s *Resync) MoreLeft() { s.target.isThrough = false }
 
 // IsThrough reports whether NothingLeft holds.
 func (s *Resync) IsThrough() bool { return s.target.isThrough }
 
-// This part has the bits of a target that are not on its disk. The source clears its own at our ack, and our disk's
-// cache may still lose the block.
+// This part tracks the bits of a target that are not on its disk yet. They matter because the source clears its own
+// bits at our ack, and our disk's cache may still lose the block.
 
-// MarkedInMemory notes such bits. The bitmap must be written before the next block.
+// MarkedInMemory notes that bits were set only in memory. The bitmap must be written before the next block.
 func (s *Resync) MarkedInMemory() { s.target.unsaved = true }
 
-// MarkedByPrimary notes such bits for which the activity log can stand in, as long as there is a Primary.
+// MarkedByPrimary notes that bits were set in memory which the activity log can cover, as long as there is a Primary.
 func (s *Resync) MarkedByPrimary() { s.target.logged = true }
 
 // HasUnstoredMarks reports whether there are bits of either kind.
@@ -213,7 +213,7 @@ func (s *Resync) TickAutomatic(now int64, bits uint64, mostRequests int, limit u
 	s.allow(limit)
 }
 
-// IsAutomatic reports whether this tick is such a one.
+// IsAutomatic reports whether urbd chooses the speed in this tick.
 func (s *Resync) IsAutomatic() bool { return s.target.isAutomatic }
 
 // Window returns how many requests an automatic resync may have in flight. The gentle window keeps about one queued.
@@ -224,7 +224,7 @@ func (s *Resync) Window(isGentle bool) int {
 	return s.target.window.Size()
 }
 
-// HasReached reports whether this tick's answers, and so many sectors that are asked for, make up a rate in KiB/s.
+// HasReached reports whether this tick's answers, together with the sectors that are asked for, reach a rate in KiB/s.
 func (s *Resync) HasReached(rate uint32, asked uint64) bool {
 	return int64(s.arrived+asked) >= syncrate.PerTick(rate)
 }

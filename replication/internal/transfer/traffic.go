@@ -6,7 +6,7 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file has what is on its way over one connection, for all transfers of a volume.
+// This file tracks the requests and answers in flight on one connection, for all transfers of a volume.
 
 // Traffic is the requests and answers that are on their way. The zero value has none.
 type Traffic struct {
@@ -23,7 +23,7 @@ type Traffic struct {
 // Ask counts the sectors of a request.
 func (t *Traffic) Ask(n unit.Sector) { t.asked += uint64(n) }
 
-// Answered counts those of a request that has been answered, refused or given up.
+// Answered subtracts the sectors of a request that has been answered, refused or given up.
 func (t *Traffic) Answered(n unit.Sector) {
 	if uint64(n) > t.asked {
 		panic("transfer: more sectors are answered than were asked for")
@@ -62,10 +62,10 @@ type sentBlock struct {
 // BeginServing counts a resync request of the peer.
 func (t *Traffic) BeginServing() { t.serving++ }
 
-// EndServing counts one that has been acknowledged, or answered in a way that needs no ack.
+// EndServing ends a request of the peer that has been acknowledged, or answered in a way that needs no ack.
 func (t *Traffic) EndServing() { t.serving-- }
 
-// Serving returns how many are left.
+// Serving returns how many requests of the peer are open.
 func (t *Traffic) Serving() int { return t.serving }
 
 // Sent notes that the data of a range have been sent.

@@ -109,10 +109,11 @@ func (v *Verify) Ask(size, most unit.Sector) (r Span) {
 	return r
 }
 
-// Hold notes that the request for that block, with the caller's index, has to wait. No later one may pass it.
+// Hold notes that the newest request, which has the caller's index, has to wait for a write. No later request may pass
+// it.
 func (v *Verify) Hold(index uint32) { v.isHeld, v.held = true, index }
 
-// Held returns that request.
+// Held returns the request that waits, if there is one.
 func (v *Verify) Held() (index uint32, isHeld bool) { return v.held, v.isHeld }
 
 // Release notes that no request waits any more.
@@ -132,7 +133,7 @@ func (v *Verify) PeerAsked(r Span, blocks unit.Bit, now int64) {
 	v.openSectors += r.End - r.From
 }
 
-// HasBegun reports whether that first request has come.
+// HasBegun reports whether the peer's first request has come.
 func (v *Verify) HasBegun() bool { return v.hasBegun }
 
 // This part takes the results.
@@ -197,7 +198,7 @@ func (v *Verify) CountTold() bool {
 // HasMarked reports whether the bitmap has blocks that this verify has found, and no resync has been offered since.
 func (v *Verify) HasMarked() bool { return v.isMarked }
 
-// ResyncOffered notes such an offer, by either node.
+// ResyncOffered notes that either node has offered a resync.
 func (v *Verify) ResyncOffered() { v.isMarked = false }
 
 // This part ends a verify.
@@ -205,7 +206,8 @@ func (v *Verify) ResyncOffered() { v.isMarked = false }
 // PeerJoined notes that the peer has said that it takes part.
 func (v *Verify) PeerJoined() { v.peerJoined = true }
 
-// IsLeftByPeer reports what it means that the peer no longer takes part: it has left a verify that is not over.
+// IsLeftByPeer is called when the peer no longer takes part. It reports whether the peer has left a verify that was not
+// over.
 func (v *Verify) IsLeftByPeer() bool { return v.peerJoined && !v.isFinishing }
 
 // IsComplete reports whether all blocks have their results. If VerifyS stops early, VerifyT never finds that.

@@ -19,12 +19,12 @@ type Out struct {
 	Parents, Asked nodes.Set // At the end of a transaction: the nodes that asked us, and those that we asked.
 }
 
-// Node is one member of the cluster. Near is the set of nodes that it is connected to. The caller keeps Near
+// Node is one member of the cluster. Neighbours is the set of nodes that it is connected to. The caller keeps that set
 // up to date, and calls Lost when a neighbour goes.
 type Node struct {
 	Self    int
 	Near    nodes.Set
-	Timeout int64               // In ns. 0 means Patience.
+	Timeout int64               // In ns. 0 means DefaultTimeout.
 	Try     func(*Message) Vote // Checks a change without making it.
 	// Has the last word on our own change after all nodes have voted yes: Yes, No or Retry. If nil, it is Yes.
 	May func(*Change, Vote) Kind

@@ -6,8 +6,9 @@ import (
 	"slices"
 )
 
-// This file has the bytes in which a node stores a generation with its ancestors. They are big-endian UUIDs: the
-// generation, its whole history, and then the bitmap UUIDs that the history lacks. No bytes stand for no generation.
+// This file has the format in which a node stores a generation with its ancestors. It is a list of big-endian UUIDs:
+// the generation, its whole history, and then the bitmap UUIDs that the history lacks. An empty list means no
+// generation.
 
 // EncodeDescent returns the bytes of s, which may be nil. They do not say toward which nodes s has its bitmap UUIDs.
 func EncodeDescent(s *Said) (b []byte) {
@@ -26,7 +27,7 @@ func EncodeDescent(s *Said) (b []byte) {
 	return b
 }
 
-// DecodeDescent reads those bytes. It returns nil if there are none, and with any error.
+// DecodeAncestry is the inverse of EncodeAncestry. It returns nil for no bytes, and with any error.
 func DecodeDescent(b []byte) (*Said, error) {
 	if len(b) == 0 {
 		return nil, nil

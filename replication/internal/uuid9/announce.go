@@ -5,7 +5,7 @@ import "github.com/urbd/urbd/replication/internal/nodes"
 // This file has what a node announces of its generations, and the rules by which a node follows such an
 // announcement.
 
-// Said is what a node announces of its generations in P_UUIDS110.
+// Ancestry is a generation with its ancestors, as a node announces it in P_UUIDS110.
 type Said struct {
 	Current uint64
 	Bitmaps [Nodes]uint64 // Unknown for the nodes of which it says nothing.

@@ -40,8 +40,9 @@ func (s *Said) ofAbsentDisks() (all []uint64) {
 	return all
 }
 
-// Remember keeps a history that is nearly full from forgetting what absent disks may have, and takes back what it has
-// forgotten. from has the generations of a disk with the same current one. Remember reports whether it has changed t.
+// Remember keeps a nearly full history from dropping generations that absent disks may have, and restores those that it
+// has dropped. from is the ancestry of a disk with the same current generation. Remember reports whether it has changed
+// t.
 func (t *Table) Remember(from *Said) (changed bool) {
 	if t.History[oldFrom] == 0 || !same(from.Current, t.Current) {
 		return false
@@ -75,7 +76,7 @@ func (t *Table) ShortHistory() (latest, second uint64) {
 	return t.History[0], t.History[1]
 }
 
-// said returns the generations as an announcement has them.
+// ancestry returns the table's generation with its ancestors.
 func (t *Table) said() *Said {
 	s := &Said{Current: t.Current, History: t.History}
 	for n, r := range t.Peers {

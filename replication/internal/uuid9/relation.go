@@ -11,7 +11,7 @@ import (
 // This file tells how the generations in a cluster descend from each other. It relies on one rule: a node's
 // bitmap UUIDs and its history name only ancestors of its current generation.
 
-// Kin is the relation of one generation to another.
+// Relation says how one generation relates to another.
 type Kin uint8
 
 // These are the possible relations.
@@ -25,12 +25,12 @@ const (
 // Mirror returns the same relation as seen from the other generation.
 func (k Kin) Mirror() Kin { return [...]Kin{Same, Newer, Older, Forked}[k] }
 
-// Stems reports whether the generation of s descends from v.
+// DescendsFrom reports whether the generation of s descends from v.
 func (s *Said) Stems(v uint64) bool {
 	return !same(s.Current, v) && (find(s, v, -1) >= 0 || contains(&s.History, v))
 }
 
-// Then returns the descent of the generation next, which was begun right after that of s.
+// Then returns the ancestry of the generation next, which was begun right after that of s.
 func (s *Said) Then(next uint64) *Said {
 	child := &Said{Current: next, Bitmaps: s.Bitmaps}
 	child.History[0] = s.Current
@@ -89,9 +89,9 @@ func isChildByAnyNode(gen, parent uint64) bool {
 	return false
 }
 
-// KinOfDisks is KinTo for two disks in the given states. A disk in its first resync has a generation from its
-// source, but none of the ancestors by which others could place it. It has no data of its own, and so counts as
-// older than any whole disk that does not know that generation.
+// RelationOfDisks is RelationTo for two disks in the given states. A disk in its first resync has a generation from its
+// source, but none of the ancestors by which others could relate it to theirs. It has no data of its own, and so counts
+// as older than any consistent disk that does not know that generation.
 func (s *Said) KinOfDisks(o *Said, ours, theirs state.Disk) Kin {
 	switch kin := s.KinTo(o); {
 	case kin != Forked:

@@ -9,10 +9,12 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file decides whether a disk has checksums, and keeps their label and their seal in step.
+// This file decides whether a disk has checksums, and keeps the epoch in their label equal to the one in the
+// superblock.
 //
-// A disk wants checksums if its seal says so, or if it has no seal and a label lies beyond the agreed size. It has them if
-// their area leaves the volume all that it needs. The stored ones count only if label and superblock have the same seal.
+// A disk wants checksums if its superblock says so, or if that has no epoch and a label lies beyond the agreed size.
+// The disk has checksums if their area leaves the volume all the space that it needs. The stored checksums are valid
+// only if label and superblock have the same epoch.
 
 // Needs says how much of a disk its volume needs.
 type Needs struct {
@@ -34,8 +36,9 @@ func SumsArea(v md.Version, l md.Layout, n Needs) (checksum.Area, bool) {
 	return area, ok && n.Used <= left && !slices.ContainsFunc(n.Asked, needsArea)
 }
 
-// CreateWithSums is Create for a disk that is to have checksums, with a seal that is made of random. isBlank says that
-// the disk has no data that will stay. If the checksums do not fit beside needs, the disk gets them when it has grown.
+// CreateWithChecksums is Create for a disk that is to have checksums. Their epoch is made from random. isBlank says
+// that the disk has no data that will stay. If the checksums do not fit beside a volume of the size needs, the disk
+// gets them when it has grown.
 func CreateWithSums(p Place, sb md.Superblock, needs unit.Sector, isBlank bool, random uint64) (*File, error) {
 	f, err := newFile(p, sb)
 	if err != nil {
@@ -57,10 +60,11 @@ func CreateWithSums(p Place, sb md.Superblock, needs unit.Sector, isBlank bool, 
 	})
 }
 
-// PlanSums decides at an attach which checksums the disk has, and returns nil for none. The volume then must not be
-// larger than the start of their area. asked is as in Needs, and a new seal is made of random.
+// PlanChecksums decides at an attach which checksums the disk has, and returns nil for none. The volume then must not
+// be larger than the start of their area. asked is as in Needs, and a new epoch is made from random.
 //
-// If the seal changes, PlanSums stores the superblock. So no data are written under a seal that no longer holds.
+// If the epoch changes, PlanChecksums stores the superblock. So no data are written under an epoch that is no longer
+// valid.
 func (f *File) PlanSums(random uint64, asked ...unit.Sector) (*checksum.Plan, error) {
 	needs := Needs{Used: f.Super.EffectiveSize, Asked: asked}
 	if needs.Used == 0 && !f.Super.Seal.IsDrawn() { // The disk was never attached, and may have data anywhere.
@@ -93,7 +97,7 @@ func (f *File) WantsSums(size unit.Sector) bool {
 	return hasLabel
 }
 
-// NewSums returns the plan of checksums that begin anew under a seal that was just drawn.
+// NewChecksums returns the plan of checksums that start empty, under a new epoch.
 func NewSums(area checksum.Area, seal md.Seal) *checksum.Plan {
 	return &checksum.Plan{Area: area, Seal: uint64(seal), IsNew: true}
 }
@@ -136,7 +140,7 @@ func (f *File) EraseSums(size unit.Sector) error {
 	return nil
 }
 
-// zeroSparingly is zero for a range of which most reads as zeroes as a rule. It keeps a thin disk thin, and flushes.
+// zeroSparingly is like zero, for a range that mostly reads as zeroes already. It keeps a thin disk thin, and flushes.
 func (f *File) zeroSparingly(start, n uint64) (err error) {
 	unreadable := f.eachNonZero(start, n, func(offset uint64, data []byte) bool {
 		err = f.put(zeroChunk[:len(data)], start+offset)
@@ -151,8 +155,8 @@ func (f *File) zeroSparingly(start, n uint64) (err error) {
 	return f.Device.Sync()
 }
 
-// eraseAnyLabel is for fresh meta data, which must not inherit the checksums of earlier ones. Their size was typed, so
-// data may lie beyond it, and the rest of the area stays.
+// eraseAnyLabel erases the label of earlier checksums, which fresh meta data must not inherit. It leaves the rest of
+// the area, because the agreed size was given by an administrator, and data may lie beyond it.
 func (f *File) eraseAnyLabel() error {
 	if _, _, hasLabel := f.label(f.Super.EffectiveSize); !hasLabel {
 		return nil

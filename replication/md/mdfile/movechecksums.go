@@ -8,10 +8,10 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file takes the checksums of a disk that is down along when its other meta data get another layout.
+// This file moves the checksums of a disk that is down when its other meta data get another layout.
 //
-// No superblock has a drawn seal while the checksums move, and the new seal is stored last. So after an interruption the
-// next attach draws another seal, under which nothing that was stored can raise an alarm.
+// No superblock has an active checksum epoch during the move, and the new epoch is stored last. So after an
+// interruption the next attach chooses another epoch, under which no stored checksum can report corruption.
 
 // carrySums calls change, which replaces the meta data f by to and stores the superblock of to. The checksums move before
 // that if the new meta data take a part of their area, and afterwards otherwise.
@@ -24,7 +24,8 @@ func (f *File) carrySums(to *File, change func() error) error {
 	used := cmp.Or(f.Super.EffectiveSize, unit.SectorsOf(from.Start)) // A disk that was never attached may have data anywhere.
 	area, fits := SumsArea(md.V09, to.Layout, Needs{Used: used})
 	plan := NewSums(area, f.Super.Seal.Next())
-	// Checksums that cannot be moved, as across a bad sector, are learnt again. That must not keep the disk from use.
+	// Checksums that cannot be moved, as across a bad sector, are backfilled later. That must not make the disk
+	// unusable.
 	move := func() bool { return fits && checksum.MoveStored(*from, *plan, f.Device) == nil }
 
 	isMoved, goesDown := false, to.Layout.Bitmap < f.Layout.Bitmap

@@ -5,7 +5,8 @@ import (
 	"github.com/urbd/urbd/replication/md"
 )
 
-// StoredSums returns the checksums that count on the disk now, or nil. Unlike PlanSums it changes nothing.
+// StoredChecksums returns the plan of the checksums that are valid on the disk now, or nil. Unlike PlanChecksums it
+// changes nothing.
 func (f *File) StoredSums() *checksum.Plan {
 	area, label, hasLabel := f.label(f.Super.EffectiveSize)
 	if !hasLabel || !f.Super.Seal.IsDrawn() || md.Seal(label.Seal) != f.Super.Seal {
