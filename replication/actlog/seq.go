@@ -37,7 +37,7 @@ func (t Tally) EncodeInitialised(dst []byte) {
 	binary.BigEndian.PutUint32(dst[offCRC:], checksum(dst))
 }
 
-// SetTally sets the tally that Prepare writes into transactions.
+// SetTally sets the sequence number that Prepare writes into transactions.
 func (l *Log) SetTally(t Tally) { l.tally = t }
 
 // ReadSeq returns the highest sequence number in the blocks of an activity log area. It returns the zero Seq if the

@@ -66,7 +66,7 @@ func TestReadsNeedNoFurtherRequestAfterAReadAhead(t *testing.T) {
 			t.Errorf("place %d has errno %d", i, r.Errno)
 		}
 	}
-	if want := 2 + places + places/2; d.reads != want { // A rotten block is read twice.
+	if want := 2 + places + places/2; d.reads != want { // A corrupt block is read twice.
 		t.Errorf("the disk has got %d reads, want %d", d.reads, want)
 	}
 }

@@ -49,7 +49,7 @@ func (a Area) at(place uint64) uint64 { return a.Start + place*BlockBytes }
 
 func ceil(n, unit uint64) uint64 { return (n + unit - 1) / unit }
 
-// The label and each index begin with a mark, the hash of the whole block, the seal, their own place and flags.
+// The label and each index begin with a mark, the hash of the whole block, the epoch, their own place and flags.
 //
 // Release 0.5 reads an index up to offHinted, and leaves zeroes behind it. It goes by offPlain, which names only the pages
 // that it cannot misread, and learns the others again. It takes a label with open regions for none.
@@ -70,7 +70,7 @@ const (
 
 	labelMark = "urbdsums"
 	indexMark = "urbdindx"
-	voidMark  = "urbdopen" // Release 0.5 leaves this and the seal in the index of an open region.
+	voidMark  = "urbdopen" // Release 0.5 leaves this and the epoch in the index of an open region.
 
 	flagIsBlank   = 1 // in the label
 	flagHasOpen   = 2 // in the label
@@ -86,7 +86,7 @@ func beginBlock(block []byte, mark string) {
 	copy(block, mark)
 }
 
-// endBlock binds a label or an index to a seal and to a place.
+// endBlock binds a label or an index to an epoch and to a place.
 func endBlock(block []byte, seal, place uint64) {
 	le.PutUint64(block[offSeal:], seal)
 	le.PutUint64(block[offPlace:], place)

@@ -49,7 +49,7 @@ func TestDiskOfRelease05(t *testing.T) {
 	}
 }
 
-// readAs05 reads the sums of the first pages as release 0.5 does. It returns false if that release would draw a new seal.
+// readAs05 reads the sums of the first pages as release 0.5 does. It returns false if that release would draw a new epoch.
 func readAs05(d *plainDisk, a Area, pages int) (sums []byte, isLacking, ok bool) {
 	read := func(at uint64) (block []byte, isWhole bool) {
 		block = blockOf(0)

@@ -10,16 +10,16 @@ import (
 	"github.com/urbd/urbd/replication/look"
 )
 
-// This file asks the other disks about the blocks in doubt that a read has brought (rule 8).
+// This file asks the other disks about the unverified blocks that a read has brought (rule 8).
 //
 //	the other copy                 its disk is in sync               its disk is the target of our resync
 //	is equal                       the sum is learnt                 the sum is learnt
-//	fits its sum, or our hint      we take its sum, so ours is rot   we take its data
+//	fits its sum, or our hint      we take its sum; ours is corrupt  we take its data
 //	is any other                   the block is disputed             ours stays
 //
 // The source of our own resync counts as in sync for the blocks about which it is asked.
 //
-// Taking the sum leaves the mend to those who save the loser and tell the administrator. That would be a false alarm beside
+// Taking the sum leaves the repair to those who save the loser and tell the administrator. That would be a false alarm beside
 // a target, whose copy may differ by a write that was never answered.
 //
 // No write waits for a peer. A block that is written meanwhile is left out, so the request is watched from before its read.
@@ -67,7 +67,7 @@ func hullOf(mask, first uint64) blocks {
 	return blocks{first + uint64(bits.TrailingZeros64(mask)), first + uint64(bits.Len64(mask))}
 }
 
-// doubtIn returns those of the first 64 blocks of a range that are in doubt.
+// doubtIn returns those of the first 64 blocks of a range that are unverified.
 func (o *op) doubtIn(b blocks) look.Doubt {
 	d := look.Doubt{First: b.first}
 	for block := b.first; block < min(b.end, b.first+look.QuestionBlocks); block++ {

@@ -59,7 +59,7 @@ func (g *Guard) takeIndex(r *region, errno int32) {
 	switch {
 	case isWhole && hasSeal:
 		r.decode(r.mem, pages)
-	case isWhole, r.isVoid: // The region has not changed under this seal.
+	case isWhole, r.isVoid: // The region has not changed under this epoch.
 		if !g.plan.IsBlank {
 			r.hinted = pages
 		}

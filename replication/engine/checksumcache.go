@@ -12,7 +12,7 @@ import (
 	"github.com/urbd/urbd/ublk/uring"
 )
 
-// This file shares the memory for stored sums among the disks of all engines.
+// This file shares the memory for stored checksums among the disks of all engines.
 
 const (
 	scratchBlocks = 1 + 2*look.QuestionBlocks

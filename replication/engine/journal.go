@@ -284,7 +284,7 @@ func (n *Notebook) noteDemotion() {
 }
 
 // WasPrimary reports whether the last engine was Primary when it died. Call it before an engine is started with this
-// notebook.
+// journal.
 func (n *Notebook) WasPrimary() bool {
 	return slices.ContainsFunc(n.shown, func(x shownNote) bool { return x.set == shownSet })
 }
@@ -293,7 +293,7 @@ func (n *Notebook) WasPrimary() bool {
 func (n *Notebook) ForgetShown() { n.clearShownFrom(0) }
 
 // Shown returns what applications saw of the volumes when the last engine died, or when it was last demoted. Call it
-// before an engine is started with this notebook.
+// before an engine is started with this journal.
 func (n *Notebook) Shown() map[int]replication.Shown {
 	m := map[int]replication.Shown{}
 	for _, mark := range []uint32{shownEnded, shownSet} {

@@ -36,7 +36,7 @@ func startOverwriter(t *testing.T, guessed uint64, open engine.OpenDisk) *overwr
 	return o
 }
 
-// Only guessed blocks that would change are saved, also beside a bad sector, and the write waits for that.
+// Only crash-dirty blocks that would change are saved, also beside a bad sector, and the write waits for that.
 func TestOverwrittenBlocksAreSavedFirst(t *testing.T) {
 	for bad, wantReads := range map[uint64]int{99: 1, 3: 9} {
 		var reads, writes int

@@ -302,7 +302,7 @@ func (v *volume) closeRegions() {
 	}
 }
 
-// endSums ends the sums of a disk that has nothing in flight, or whose ring is closed.
+// endSums ends the checksums of a disk that has nothing in flight, or whose ring is closed.
 func (v *volume) endSums() error {
 	s := v.sums
 	if s == nil {
@@ -313,8 +313,8 @@ func (v *volume) endSums() error {
 	return s.memory.arena.Close()
 }
 
-// dropSums ends the sums of a disk that is given up. The operations that wait for sums fail. The memory stays until the
-// disk is closed.
+// dropSums ends the checksums of a disk that is given up. The operations that wait for checksums fail. The memory stays
+// until the disk is closed.
 func (v *volume) dropSums(lost *lostDisk) {
 	var waiting []uint64
 	for i := range v.e.ios.all {

@@ -13,7 +13,7 @@ import (
 	"github.com/urbd/urbd/replication/engine/enginetest"
 )
 
-// guardedVolume is a volume with sums, whose core hands each request to the disk.
+// guardedVolume is a volume with checksums, whose core hands each request to the disk.
 type guardedVolume struct {
 	t     *testing.T
 	e     *engine.Engine
@@ -97,7 +97,7 @@ func TestSums_TheCoreHearsOfTheirFailedFlush(t *testing.T) {
 	})
 	check(t, v.e.SettleSums(background(t)))
 	wait(t, v.flushFailed)
-	check(t, v.read()) // The write may have been lost with the cache, so its sum is only a hint.
+	check(t, v.read()) // The write may have been lost with the cache, so its checksum is only a hint.
 }
 
 func TestSums_AWriteThatWaitsForThemFailsWithAHungDisk(t *testing.T) {

@@ -89,7 +89,7 @@ func (e *Engine) OpenView(plan []ViewPlan) (*View, error) {
 			next[i] = grains.New(p.Size)
 		}
 	}
-	// There is no time-out, because changes that nobody receives would be missing from the next set.
+	// There is no timeout, because changes that nobody receives would be missing from the next set.
 	if err := e.runOnThread(context.Background(), func() error { return e.freeze(view, plan, next) }); err != nil {
 		return nil, errors.Join(err, memory.close())
 	}

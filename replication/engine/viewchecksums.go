@@ -46,7 +46,7 @@ func (view *View) settleDoubts(x *ViewVolume, from, end uint64) {
 
 func bytesOfSums(bytes int64) int64 { return bytes / checksum.BlockBytes * checksum.SumBytes }
 
-// askSums ends with an errno if the disk keeps no sums any more.
+// askSums ends with an errno if the disk keeps no checksums any more.
 func (view *View) askSums(x *ViewVolume, r checksum.Request) checksum.Result {
 	stopped := checksum.Result{Errno: checksum.ErrnoStopped}
 	result, err := call(context.Background(), view.e, func(reply chan<- checksum.Result) {

@@ -48,15 +48,15 @@ func (k Kind) MostBytes() uint32 {
 type Reading uint8
 
 const (
-	Checked    Reading = iota // The read fails with ErrnoMismatch if a block does not fit its checksum. Peers are asked about a block in doubt.
-	Examining                 // As Checked, but no peer is asked, and the shell reports a Check.
+	Checked    Reading = iota // The read fails with ErrnoMismatch if a block does not fit its checksum. Peers are asked about an unverified block.
+	Examining                 // As Checked, but no peer is asked, and the engine reports a Check.
 	Learning                  // As Examining, but first each unverified block gets a checksum.
 	AsIs                      // Nothing is checked.
 	Forgetting                // The checksums of the range become unknown, and nothing is read.
-	Vouching                  // No block fails the read. The shell's digest is the disk's Opinion.
+	Vouching                  // No block fails the read. The engine's digest is the disk's Opinion.
 )
 
-// ErrnoMismatch is EILSEQ. A shell ends a read with it if a block does not fit its stored checksum.
+// ErrnoMismatch is EILSEQ. The engine ends a read with it if a block does not fit its stored checksum.
 const ErrnoMismatch = 84
 
 // Check is what the stored checksums of a disk say about its copy. The numbers are on the wire.

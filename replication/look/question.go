@@ -6,7 +6,7 @@ package look
 // QuestionBlocks is how many blocks of 4 KiB one question covers at most. A mask has a bit for each of them.
 const QuestionBlocks = 64
 
-// Opinion names to the shell the digest by which a disk answers a question. The package checksum makes and reads it.
+// Opinion names to the engine the digest by which a disk answers a question. The package checksum makes and reads it.
 const Opinion = "opinion"
 
 // Doubt names blocks that our disk cannot vouch for.
@@ -41,5 +41,5 @@ type Question struct {
 type Answer struct {
 	ID      uint64
 	Opinion []byte
-	Buf     uint32 // The shell's buffer with the data, or 0. The core frees it in the same Effects.
+	Buf     uint32 // The engine's buffer with the data, or 0. The core frees it in the same Effects.
 }

@@ -65,7 +65,7 @@ func TestSealAndFindingsShareTheRoom(t *testing.T) {
 	if got, _ := Decode(block); got != sb {
 		t.Errorf("findings that fill their room are decoded as %x, with the epoch %x", got.Findings, got.Seal)
 	}
-	sb.Findings[len(room)] = 1 // They are from before the seal.
+	sb.Findings[len(room)] = 1 // They are from before the epoch.
 	sb.Encode(block)
 	if got, _ := Decode(block); got.Seal != sb.Seal || got.Findings != (Findings{}) || !got.LastUsedByUrbd {
 		t.Errorf("findings that do not fit are decoded as %x, with the epoch %x", got.Findings, got.Seal)

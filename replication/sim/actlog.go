@@ -11,8 +11,8 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file judges the activity log on disk at each write and each transaction. A write needs its extents in the log
-// from its start until it is stable. A life would seldom show a breach otherwise, because the power has to fail before
+// This file checks the activity log on disk at each write and each transaction. A write needs its extents in the log
+// from its start until it is stable. A run would seldom show a breach otherwise, because the power has to fail before
 // the next flush, and no later write or resync may cover the block.
 
 // judgeLoggedWrite checks that the log on disk names the extents of a write that is about to start.

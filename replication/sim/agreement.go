@@ -13,13 +13,13 @@ import (
 // agreement tracks the records that the nodes have stored, for all volumes.
 type agreement struct {
 	stored  map[recordName]*storedRecord
-	counted map[uint64]*record.Record // By lineage: the highest record that a majority of its voters has stored.
+	counted map[uint64]*record.Record // By incarnation: the highest record that a majority of its voters has stored.
 
 	burst      int // How many records have come to count since burstBegan.
 	burstBegan int64
 }
 
-// A life fails if more than longestBurst records come to count within burstTime. No cluster needs that many, so the
+// A run fails if more than longestBurst records come to count within burstTime. No cluster needs that many, so the
 // nodes must be proposing records in an endless loop.
 const (
 	longestBurst = 1000
@@ -58,8 +58,8 @@ func (s *saga) judgeVote(v *Volume, data []byte) {
 }
 
 // judgeRecord checks that all nodes store the same record for a given term and number. It also checks that a new record
-// continues the generations of the highest record that counts (the record's invariant in docs/internals/protocol.md). The second
-// check applies only while the volume is judged by the promise of a record.
+// continues the generations of the highest record that counts (the record's invariant in docs/internals/protocol.md).
+// The second check applies only while the volume is checked by the promise of a record.
 func (s *saga) judgeRecord(v *Volume, vote *record.Vote) {
 	a, r, node := &s.agreement, &vote.Record, int(v.n.ID)
 	if a.stored == nil {
@@ -96,7 +96,7 @@ func (a *agreement) namesAsPrimary(v *Volume) bool {
 	return err == nil && r != nil && (r.Primary == v.n.ID || r.Pairing == record.Together && r.Second == v.n.ID)
 }
 
-// judgeBurst fails a life in which records follow each other without end. Each record costs a synchronous write.
+// judgeBurst fails a run in which records follow each other without end. Each record costs a synchronous write.
 func (s *saga) judgeBurst() {
 	a := &s.agreement
 	if s.now > a.burstBegan+burstTime {

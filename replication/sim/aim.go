@@ -1,29 +1,29 @@
 package sim
 
-// This file times the troubles of a cluster's life so that they happen while states change. A handshake, a transaction
+// This file times the troubles of a cluster's run so that they happen while states change. A handshake, a transaction
 // or a new generation takes about a millisecond, so a trouble after a fixed pause would seldom interrupt any of them.
 //
-// Aimed lives leave some things out. No disk is set back and no node is replaced unless the cluster is whole and no handler
+// Aimed runs leave some things out. No disk is rolled back and no node is replaced unless the cluster is whole and no handler
 // refuses resyncs. No image is restored that is from before a resize. A client gets a new disk, and not its former one,
-// once the history has been filled. A life that sets disks back never switches al-updates off. A node is not promoted while
+// once the history has been filled. A run that sets disks back never switches al-updates off. A node is not promoted while
 // it lacks a volume. Quorum is not switched off while a generation has been begun that is on no disk. Two Primaries write
 // to separate halves of a volume whenever one of them has no disk. A volume must not outgrow a small disk, but that is
 // checked only if all other disks have met the small one. No volume shrinks, and internal meta data never move. A
 // connection may be refused for its size after the option size was raised, or beside a larger disk of day 0; the operator
 // then repeats the resize.
 
-// aim is the state of an aimed life, in which most troubles wait for a change of state.
+// aim is the state of an aimed run, in which most troubles wait for a change of state.
 type aim struct {
 	dice    *Rand
 	changes int        // How many states have changed on all nodes so far.
 	last    *Node      // The node on which a state has changed last.
 	calm    bool       // See Options.calm.
-	errands []*trouble // The further troubles that this life has.
+	errands []*trouble // The further troubles that this run has.
 
-	hasFilledHistory bool // An errand has begun more generations than the meta data remember.
+	hasFilledHistory bool // A one-off job has begun more generations than the meta data remember.
 }
 
-// takeAim turns a life into an aimed life. In about half of the aimed lives, new disks begin without a set bit.
+// takeAim turns a run into an aimed run. In about half of the aimed runs, new disks begin without a set bit.
 // Independently of that, in half of them the handlers before a resync take time, so that troubles can fall between the
 // exchange of bitmaps and the resync.
 func (s *saga) takeAim(seed uint64, calm bool) {
@@ -48,7 +48,7 @@ func (s *saga) takeAim(seed uint64, calm bool) {
 	}
 }
 
-// note counts a change of state on node n. If the life is not aimed, a is nil and note does nothing.
+// note counts a change of state on node n. If the run is not aimed, a is nil and note does nothing.
 func (a *aim) note(n *Node) {
 	if a != nil {
 		a.changes++

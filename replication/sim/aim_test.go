@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// In an aimed life many more troubles come just after a change of state than in another one, and errands occur.
+// In an aimed run many more troubles come just after a change of state than in another one, and one-off jobs occur.
 //
 //urbd:long
 func TestAimedLives(t *testing.T) {
@@ -39,7 +39,7 @@ func TestAimedLives(t *testing.T) {
 	}
 }
 
-// Each of these aimed lives has found a fault. A change to the errands or to their dice makes other lives of them.
+// Each of these aimed runs has found a fault. A change to the one-off jobs or to their dice makes other runs of them.
 func TestAimedRegressions(t *testing.T) {
 	for seed, fault := range map[uint64]string{
 		89198982: "a disk of day 0 was offered the bits of its predecessor by a node that had never met that one",
@@ -53,7 +53,7 @@ func TestAimedRegressions(t *testing.T) {
 	}
 }
 
-// In these lives the promoters go on for up to a minute after the faults have ended.
+// In these runs the promoters go on for up to a minute after the faults have ended.
 func TestLaterAimedRegressions(t *testing.T) {
 	for seed, fault := range map[uint64]string{
 		89258797: "a Primary that waited for a silent peer declined the offers of another one without saying so",

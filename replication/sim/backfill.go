@@ -9,24 +9,24 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file carries a Guard's questions to the core, and has the Guard learn what it lacks, as the daemon does.
+// This file carries a Guard's questions to the core, and has the Guard backfill missing checksums, as the daemon does.
 
-// learnersID is the ID of the learner's request. No request of the core has it.
+// learnersID is the ID of the backfiller's request. No request of the core has it.
 const learnersID = 1 << 63
 
 // doubts is what the simulator keeps for those two jobs.
 type doubts struct {
-	wasRotten map[unit.Bit]bool // The Guard has read these blocks with rot.
+	wasRotten map[unit.Bit]bool // The Guard has read these blocks with corruption.
 	askedAt   map[uint64]int64
 	lateAt    int64 // When an answer has last taken a second or more.
 
 	isLearning, isWoken bool
 	pause               int64
-	pages               uint64 // Those that the learner has yet to visit.
+	pages               uint64 // Those that the backfiller has yet to visit.
 }
 
-// Prospect implements checksum.Peers. A Guard that learnt rot on its own word would make it the truth, and the other judges
-// demand the true data. So it does not hear that it may.
+// Prospect implements checksum.Peers. A Guard that backfilled a corrupt block without asking a peer would make it the
+// truth, and the other checks demand the true data. So it does not hear that it may.
 func (s *storedSums) Prospect(d look.Doubt) look.Prospect {
 	next := s.v.n.Core.Prospect(s.v.num, d)
 	for i := range uint64(look.QuestionBlocks) {
@@ -69,7 +69,7 @@ func (s *storedSums) learnLater() {
 	})
 }
 
-// learn begins a request of the learner. The disks of a life are smaller than a region.
+// learn begins a request of the backfiller. The disks of a run are smaller than a region.
 func (s *storedSums) learn(kind checksum.Kind, off uint64) {
 	if s.v.sums == s {
 		r := &guardedIO{ID: learnersID, Kind: kind, Off: off}
@@ -123,7 +123,7 @@ func (s *storedSums) prepare(at unit.Sector) {
 	}
 }
 
-// endOwnOnData ends a read for the learner, or the write of a peer's copy.
+// endOwnOnData ends a read for the backfiller, or the write of a peer's copy.
 func (s *storedSums) endOwnOnData(x *ownIO) {
 	v := s.v
 	switch x.Kind {

@@ -165,7 +165,7 @@ func TestWriteThatAKernelGotBeforeAReconnectIsRepeated(t *testing.T) {
 	}, majority, suspending, clients(nC), allLikeKernels, func(s *stage) { s.Conf.Net.PingTimeo = 100 })
 }
 
-// A is promoted while its disconnect from B waits for its turn, so B has pledged nothing. A excuses B all the same, and
+// A is promoted while its disconnect from B waits for its turn, so B has not stored Outdated. A excludes B all the same, and
 // B must not become UpToDate for a Primary without a disk.
 func TestDiskThatAKernelHasExcusedStaysOutdated(t *testing.T) {
 	play(t, 3, func(s *stage) {

@@ -9,7 +9,7 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// These tests are what bold lives have found, each cut down to a story.
+// These tests are what bold runs have found, each cut down to a story.
 
 // syncedPair returns a pair in sync at a protocol level, whose node A is Primary.
 func syncedPair(t *testing.T, level uint32, edit func(*PairConfig)) *Story {

@@ -19,7 +19,7 @@ func (w *World) watchBounds() {
 	}
 }
 
-// checkBounds fails the life if a queue or a pool has grown beyond its limit.
+// checkBounds fails the run if a queue or a pool has grown beyond its limit.
 func (w *World) checkBounds() {
 	w.atMost("events", -1, len(w.queue), mostEvents)
 	for _, n := range w.Nodes {

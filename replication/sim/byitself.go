@@ -15,14 +15,14 @@ import (
 // repeats a verify that could not read a block. It demotes a Primary in four cases:
 //
 //   - The Primary says that it was replaced. Under force-secondary the operator demotes only one that fails its requests
-//     and is not suspended. A candidate that has died or lost quorum may count as a replacement (rule 18), and the life
+//     and is not suspended. A candidate that has died or lost quorum may count as a replacement (rule 18), and the run
 //     does not check that it got as far as its first record.
 //   - It is one of two that have been apart, and marks stay between UpToDate disks (rule 27).
 //   - It is one of two, its disk lacks data, and the other one has no disk, so that its resync waits
 //     (docs/internals/cluster.md).
 //   - Its successor has lost a vote that the majority needed, which promise 3 does not cover.
 //
-// The judge lets a node drop a connection when a handler refuses it, and while a resize has not reached all nodes. Without
+// The checker lets a node drop a connection when a handler refuses it, and while a resize has not reached all nodes. Without
 // force-secondary it also allows that beside a replaced Primary, a second Primary or a candidate. It goes on allowing it
 // for ten seconds after the resize has ended or the other Primary has gone.
 
@@ -43,21 +43,21 @@ func (s *saga) mayDemoteByForce(n *Node) bool {
 	return !s.promised || (n.saysReplaced() || s.isReplacedByLostVoter(n)) && !s.givesWayByItself(n)
 }
 
-// judgeGivingWay fails the life if a Primary under a record gives way by itself, and nobody has replaced it.
+// judgeGivingWay fails the run if a Primary under a record gives way by itself, and nobody has replaced it.
 func (s *saga) judgeGivingWay(n *Node) {
 	if s.promised && (n.Core.Primary() || s.resuming[n]) && !n.Core.Status().FailIO && !n.saysReplaced() && !s.mustGiveWay(n) {
 		s.failf("node %d gives way, although it has not been replaced\n%s", n.ID, s.Dump())
 	}
 }
 
-// judgeGivenUp fails the life if a node under a record goes StandAlone although no operator or handler asked for it. A
-// refusal for differing sizes is excused. Lives with garbled packets are not checked.
+// judgeGivenUp fails the run if a node under a record goes StandAlone although no operator or handler asked for it. A
+// refusal for differing sizes is tolerated. Runs with garbled packets are not checked.
 func (s *saga) judgeGivenUp(n *Node, t *replication.Transition) {
 	if t.Kind != replication.StConn || state.Conn(t.To) != state.StandAlone || !s.promised || s.garble != nil {
 		return
 	}
 	isAskedFor := t.Cause == state.CauseDisconnect || t.Cause == state.CauseHandler
-	followsPeer := t.Cause == state.CausePeerGivesUp // The peer's reason is judged on the peer.
+	followsPeer := t.Cause == state.CausePeerGivesUp // The peer's reason is checked on the peer.
 	if isAskedFor || followsPeer || s.mayBeRefusedForSize(t.Cause) {
 		return
 	}

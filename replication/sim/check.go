@@ -7,15 +7,15 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// The checks of a pair, here and in oracle.go and repair.go, accept the following outcomes. tolerated_test.go tests that an
-// excuse reaches no further than its reason.
+// The checks of a pair, here and in oracle.go and repair.go, accept the following outcomes. tolerated_test.go tests that each
+// exception reaches no further than its reason.
 //
 //   - A write that was not flushed is missing after a power cut of the disk that counts, also if that disk counts only
 //     because the Primary's own disk fails or is detached by force just afterwards, or because the Primary dies before it
 //     has noticed the power cut. A disk without replication does the same.
-//   - A volume's flushes begin to fail although no write was lost, while its Primary counts on a disk that is in doubt. A
-//     node cannot know what a lost cache held, or tell its first boot from a power cut. So a disk is in doubt at first,
-//     after a power cut or a failed flush, and after a resync from such a disk. The doubt ends when the disk is UpToDate
+//   - A volume's flushes begin to fail although no write was lost, while its Primary counts on a suspect disk. A
+//     node cannot know what a lost cache held, or tell its first boot from a power cut. So a disk is suspect at first,
+//     after a power cut or a failed flush, and after a resync from such a disk. The suspicion ends when the disk is UpToDate
 //     and gets an answered write (suspectcache.go). The oracle does not check that the Primary had unflushed writes.
 //   - A write that failed, or was never answered, is there or not. The application was promised nothing. The write of a
 //     Primary that has died may still reach the other Primary until that one notices the death.
@@ -23,7 +23,7 @@ import (
 //     Where each node has an oracle, split brain itself is a failure unless both nodes were Primary, a Primary removed the
 //     volume and made it anew, or a resync source died or lost its disk before it had seen the resync succeed. The
 //     promotion of a restarted node counts as if both had been Primary. The reason has to be in the volume for which split
-//     brain is reported. In the other lives the winner must have every answered write.
+//     brain is reported. In the other runs the winner must have every answered write.
 //   - A read that is under way while its node changes to the other's data is not checked. Neither is one that begins during
 //     that handshake. It began before the change, and may return the data of either node.
 //   - A diskless Primary refuses a good peer, after it had begun a generation alone or, at level 101, lost its disk as a
@@ -44,11 +44,11 @@ import (
 //     were passed on. These states need an operator in DRBD too. The repair does not check why the Primary has no data. The
 //     data are checked afterwards as always.
 //
-// A finding of a verify is excused only after a wrong digest or a failed read. The check that each difference would be
+// A finding of a verify is tolerated only after a wrong digest or a failed read. The check that each difference would be
 // found after a crash is skipped if the next handshake would begin a full sync, or would find a split brain or unrelated
 // data. That a flush after a power cut finds its Primary's earlier writes is not demanded under protocol A or B, with local
 // flushes, of two Primaries, where the nodes take each other for kernels, or where each node has an oracle of its own. Each
-// node has one in the lives with two Primaries or with disks that open late.
+// node has one in the runs with two Primaries or with disks that open late.
 //
 // Two losses are known, and the oracle does not accept them:
 //

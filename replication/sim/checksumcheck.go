@@ -10,40 +10,43 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file knows which blocks of a disk must have a checksum, without asking the Guard. A life fails if a block without rot
-// fails its checksum. It also fails if rot gets past the Guard although the block has a checksum, or although a disk in sync
-// and in reach has a copy that fits a checksum which one of the two disks has.
+// This file knows which blocks of a disk must have a checksum, without asking the Guard. A run fails if a block without
+// corruption fails its checksum. It also fails if corruption gets past the Guard although the block has a checksum, or
+// although a disk in sync and in reach has a copy that fits a checksum which one of the two disks has.
 //
-// Other rot may get past. Unless a look reads it, the true value then takes its place. So the other judges can go on
-// demanding the true data of every read and every disk.
+// Other corruption may get past. Unless a comparison reads it, the true value then takes its place. So the other checks
+// can go on demanding the true data of every read and every disk.
 //
-// Any block may rot at any time. In some lives only a part of the disks keep checksums, and now and then a disk is attached
-// without them, as by kernel DRBD. In full, the checks demand this:
+// Any block may be corrupted at any time. In some runs only a part of the disks keep checksums, and now and then a disk
+// is attached without them, as by kernel DRBD. In full, the checks demand this:
 //
-//   - No rot in a block that must have a checksum leaves its disk, and no block without rot fails its checksum.
-//   - No rot leaves its disk while a disk in sync has a copy that fits its own checksum or hint, if all has been quiet
+//   - No corruption in a block that must have a checksum leaves its disk, and no block without corruption fails its checksum.
+//   - No corruption leaves its disk while a disk in sync has a copy that fits its own checksum or hint, if all has been quiet
 //     there for five seconds.
 //   - After a repair and a scrub, every block that is not zero has a checksum on every disk that keeps them.
-//   - A block then rots on all disks but one. An application's read succeeds, the block is mended, and no disk is given up.
+//   - A block is then corrupted on all disks but one. An application's read succeeds, the block is repaired, and no
+//     disk is given up.
 //
 // They accept these cases:
 //
-//   - Other rot leaves a disk. That includes rot on the source of a resync, for which unverified_test.go has scenarios instead.
-//     Unless a look has read it, the true value takes its place. So these lives do not show how such rot spreads.
-//   - Rot in a block that is in doubt leaves a disk while there are two Primaries. The true value takes its place.
-//   - A block stays rotten after a write of a part of it, and no mend can help. It is accepted after 15 seconds, as by an
+//   - Other corruption leaves a disk. That includes corruption on the source of a resync, for which unverified_test.go
+//     has scenarios instead. Unless a comparison has read it, the true value takes its place. So these runs do not show
+//     how such corruption spreads.
+//   - Corruption in an unverified block leaves a disk while there are two Primaries. The true value takes its place.
+//   - A block stays corrupt after a write of a part of it, and no repair can help. It is accepted after 15 seconds, as by an
 //     operator.
-//   - A disk would learn a rotten block on its own word. It is not told that it may.
-//   - A block that has failed its checksum is not mended, mostly because a resync source has the only good copy. The rot
-//     ends after 15 seconds.
+//   - A disk would backfill a corrupt block without asking a peer. It is not told that it may.
+//   - A block that has failed its checksum is not repaired, mostly because a resync source has the only good copy. The
+//     corruption ends after 15 seconds.
 //   - The source of a resync accepts the target's copy of a block that it cannot read. Its own may differ by a write that
-//     was never answered, until it is mended. The source gets the accepted data at once.
-//   - A block rots between a look and the one that learns its checksum. The rot ends at the second look.
+//     was never answered, until it is repaired. The source gets the accepted data at once.
+//   - A block is corrupted between a comparison and the one that backfills its checksum. The corruption ends at the
+//     second comparison.
 //
 // These disks are smaller than a region, and their Guards never lack memory. The area takes no room from the data, and the
-// seal is not in the superblock. Package sumcrash covers several regions, memory and seals.
+// epoch is not in the superblock. Package sumcrash covers several regions, memory and epochs.
 
-// ledger is what a disk's checksums have to know. The disks of a life are smaller than a region.
+// ledger is what a disk's checksums have to know. The disks of a run are smaller than a region.
 type ledger struct {
 	hasSum    []bool    // By block.
 	writtenAt []int64   // By block: when a change last began or ended.
@@ -51,7 +54,7 @@ type ledger struct {
 	isStored  bool      // The disk was let go with sure sums, and its region was closed.
 }
 
-// refusal says whether a second read has found rot in a block since it was last written whole.
+// refusal says whether a second read has found corruption in a block since it was last written whole.
 type refusal uint8
 
 const (
@@ -68,7 +71,7 @@ type judged struct {
 	begunAt    int64
 	changes    uint64            // World.changes at its start.
 	hadSum     []bool            // For a read: by block, from its first one on.
-	trueValues map[uint64]uint64 // By the rotten values that were read.
+	trueValues map[uint64]uint64 // By the corrupt values that were read.
 }
 
 func blocksOf(r *checksum.Request) (first, end unit.Bit) {
@@ -89,7 +92,7 @@ func (r *guardedIO) changesSums() bool {
 	return r.Kind == checksum.Write || r.Kind == checksum.Discard || r.Kind == checksum.WriteZeroes || r.Kind == checksum.Forget
 }
 
-// judgeAttach lets a disk have only hints if it has a new seal, or was left with its region open.
+// judgeAttach lets a disk have only hints if it has a new epoch, or was left with its region open.
 func (v *Volume) judgeAttach(hasNewSeal bool) {
 	l, w := &v.disk.ledger, v.n.w
 	wasStored := l.isStored
@@ -135,13 +138,13 @@ func (s *storedSums) noteChange(r *guardedIO) {
 	}
 }
 
-// noteRead follows a read of data for the Guard, before the rot is added.
+// noteRead follows a read of data for the Guard, before the corruption is added.
 func (s *storedSums) noteRead(x *checksum.IO, o outcome) {
 	d, from := s.v.disk, unit.SectorsOf(x.Off)
 	isInRead := func(at unit.Sector) bool { return at >= from && at < from+unit.Sector(len(o.data)) }
 	for _, r := range s.requests {
 		r.hasBadEdge = r.hasBadEdge || x.IsOwn && o.errno != 0 && shareBlock(&r.Request, &x.Request)
-		if r.Kind == checksum.Learn { // The look before has found the copies equal. Nothing can tell rot that has come since.
+		if r.Kind == checksum.Learn { // The comparison before has found the copies equal. Nothing can tell corruption that has come since.
 			maps.DeleteFunc(d.rotten, func(at unit.Sector, _ uint64) bool {
 				return isInRead(at) && hasWholeBlock(&r.Request, unit.BitOf(at)) && (r.isUpset || !d.ledger.hasSum[unit.BitOf(at)])
 			})
@@ -187,7 +190,7 @@ func (s *storedSums) Mismatch(off uint64) {
 	}
 }
 
-// judge judges the end of a request. data are those of a read.
+// judge checks the end of a request. data are those of a read.
 func (s *storedSums) judge(r *guardedIO, result checksum.Result, data []uint64) {
 	first, end := blocksOf(&r.Request)
 	for b := first; b < end && r.changesSums(); b++ {
@@ -224,7 +227,7 @@ func areZero(values []uint64) bool {
 	return !slices.ContainsFunc(values, func(value uint64) bool { return value != 0 })
 }
 
-// judgeRot judges a rotten value that a read has brought, and returns the value that the core gets.
+// judgeRot checks a corrupt value that a read has brought, and returns the value that the core gets.
 func (s *storedSums) judgeRot(r *guardedIO, block unit.Bit, value uint64) uint64 {
 	v := s.v
 	first, _ := blocksOf(&r.Request)

@@ -13,10 +13,10 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file has the troubles and the final proof of lives with Options.Checksums.
+// This file has the troubles and the final proof of runs with Options.Checksums.
 
-// rotLasts is for how long a block stays rotten after it has failed its checksum. No mend can help if the only good copy
-// has rotted, and the repairs of a life rely on that copy.
+// rotLasts is for how long a block stays corrupt after it has failed its checksum. No repair can help if the only good copy
+// has been corrupted, and the repairs of a run rely on that copy.
 const rotLasts = 15 * Second
 
 // endRotLater follows a mismatch. Many reads may meet one block, so it sets the timers at most once a second.
@@ -43,7 +43,7 @@ func (d *Disk) healLater(block unit.Bit) {
 	})
 }
 
-// acceptLater plays an operator who accepts a tainted block that no mend has helped. Its rot has ended by then.
+// acceptLater plays an operator who accepts a tainted block that no repair has helped. Its corruption has ended by then.
 func (s *storedSums) acceptLater(block unit.Bit) {
 	s.v.n.w.after(rotLasts+1, func() {
 		if s.v.sums == s && s.v.disk.ledger.refusals[block] == mayBeTainted {
@@ -78,7 +78,7 @@ func (d *Disk) someSummedBlock(dice *Rand) (unit.Bit, bool) {
 	return unit.Bit(b), true
 }
 
-// rotSummedBlocks lets a block rot on some disk with checksums, attached or not. Often an application then reads it.
+// rotSummedBlocks corrupts a block on some disk with checksums, attached or not. Often an application then reads it.
 func (w *World) rotSummedBlocks() {
 	dice := w.sumDice
 	if dice == nil || !dice.Chance(0.4) {
@@ -103,8 +103,9 @@ func (w *World) rotSummedBlocks() {
 	}
 }
 
-// proveSums follows a repair, after which p is the only Primary. A scrub has to mend all rot and leave each block with a
-// checksum. Then blocks rot anew, and each has to be mended from another disk without an application noticing it.
+// proveSums follows a repair, after which p is the only Primary. A scrub has to repair all corruption and leave each
+// block with a checksum. Then blocks are corrupted again, and each has to be repaired from another disk without an
+// application noticing it.
 func (w *World) proveSums(p *Node, repair func()) {
 	isRival := func(n *Node) bool { return n != p && (n.Core.Primary() || n.rising()) }
 	if p == nil || !p.open() || p.exposed != nil || p.Core.Status().FailIO || slices.ContainsFunc(w.Nodes, isRival) {
@@ -148,7 +149,7 @@ func (v *Volume) learnAllSums(disks []*Volume) {
 			}
 		}
 	}
-	for _, o := range disks { // No scrub reaches the rot behind the volume.
+	for _, o := range disks { // No scrub reaches the corruption behind the volume.
 		maps.DeleteFunc(o.disk.rotten, func(at unit.Sector, _ uint64) bool { return at >= size })
 		if o.sums != nil {
 			maps.DeleteFunc(o.sums.wasRotten, func(b unit.Bit, _ bool) bool { return b.Sector() >= size })
@@ -159,7 +160,7 @@ func (v *Volume) learnAllSums(disks []*Volume) {
 	if !w.Until(120*Second, func() bool { return !slices.ContainsFunc(disks, isUnlearnt) }) {
 		w.failf("the disks of volume %d have not learnt their checksums within two minutes\n%s", v.num, w.Dump())
 	}
-	scrub() // This shows the judge which blocks have a sure checksum.
+	scrub() // This shows the checker which blocks have a sure checksum.
 	for _, o := range disks {
 		for b := range unit.BitOf(size) {
 			if o.sums != nil && !o.disk.ledger.hasSum[b] && !areZero(o.disk.now.data[b.Sector():][:unit.SectorsPerBit]) {
@@ -185,7 +186,7 @@ func (w *World) scrubUntilSound(ctx context.Context, copies mend.Volume, vol uin
 	}
 }
 
-// keepOneTrueCopy ends the rot of one copy if all are rotten.
+// keepOneTrueCopy ends the corruption of one copy if all are corrupt.
 func (w *World) keepOneTrueCopy(vol uint16, b mend.Block) {
 	isInBlock := func(at unit.Sector) bool { return unit.BitOf(at) == unit.BitOf(unit.SectorsOf(b.Offset)) }
 	diskOf := func(c look.Copy) *Disk { return w.Nodes[c.Node].volume(vol).disk }
@@ -197,7 +198,7 @@ func (w *World) keepOneTrueCopy(vol uint16, b mend.Block) {
 	}
 }
 
-// readFreshRot has a block rot on all disks but one, and an application read it.
+// readFreshRot corrupts a block on all disks but one, and has an application read it.
 func (v *Volume) readFreshRot(disks []*Volume) {
 	w, dice := v.n.w, v.n.w.sumDice
 	spared := disks[dice.Intn(len(disks))]

@@ -13,7 +13,7 @@ import (
 
 // This file puts the shipped checksum.Guard between a volume and its disk, as the engine does. The Guard sees bytes: each
 // sector begins with its value. The area of the sums shares the disk's cache, errors and power cuts. It takes no room from
-// the data, and the seal is kept beside it and not in the superblock.
+// the data, and the epoch is kept beside it and not in the superblock.
 
 // storedSums is the Host and the Memory of a disk's Guard.
 type storedSums struct {
@@ -37,18 +37,18 @@ type storedSums struct {
 // guardedIO is an operation of the core that the Guard has.
 type guardedIO struct {
 	checksum.Request
-	io     *replication.DiskIO // It is nil for a request of the learner or the operator.
+	io     *replication.DiskIO // It is nil for a request of the backfiller or the operator.
 	isHole bool
 	judged
 }
 
-// ownIO is an operation of the Guard for which the core need not wait: one on its area, its flush, or one for the learner.
+// ownIO is an operation of the Guard for which the core need not wait: one on its area, its flush, or one for the backfiller.
 type ownIO struct {
 	*checksum.IO
 	write *write
 }
 
-// keepSums has the disks of a life keep checksums. It has to be called before they are attached.
+// keepSums has the disks of a run keep checksums. It has to be called before they are attached.
 func (w *World) keepSums(seed uint64) {
 	w.sumDice = &Rand{seed ^ 0x5035}
 	w.mendsBadSectors = true
@@ -188,7 +188,7 @@ func (s *storedSums) Issue(x *checksum.IO) {
 	}
 }
 
-// read reads data with their rot. The last block of a disk may lie partly beyond its data, and has zeroes there.
+// read reads data with their corruption. The last block of a disk may lie partly beyond its data, and has zeroes there.
 func (s *storedSums) read(x *checksum.IO) {
 	v := s.v
 	v.perform(s.onData(x, replication.OpRead), func(o outcome) { s.endRead(x, o) })
@@ -343,7 +343,7 @@ func (s *storedSums) planTick() {
 // Now implements checksum.Host.
 func (s *storedSums) Now() int64 { return s.v.n.w.now }
 
-// Take implements checksum.Memory. The package sumcrash has the lives that lack memory.
+// Take implements checksum.Memory. The package sumcrash has the runs that lack memory.
 func (s *storedSums) Take() []byte { return make([]byte, unit.BlockSize) }
 
 // Give implements checksum.Memory.

@@ -2,7 +2,7 @@ package sim
 
 import "testing"
 
-// The judges of checksums would pass a life in which nothing has a checksum, or no read meets rot.
+// The checks of checksums would pass a run in which nothing has a checksum, or no read meets corruption.
 func TestLivesWithChecksumsMeetRot(t *testing.T) {
 	total := Coverage{}
 	for seed, lived := uint64(1), 0; lived < 5; seed++ {

@@ -7,7 +7,7 @@ import (
 	"github.com/urbd/urbd/replication"
 )
 
-// claims lists the cases that full lives must cover, besides each kind of fault and each event of a request. A run of
+// claims lists the cases that full runs must cover, besides each kind of fault and each event of a request. A test of
 // the fixed seeds fails if one of these cases never happened. A claim is a prefix of a name in a Coverage, except that
 // a "uuid rule" must match in full.
 var claims = []string{
@@ -38,7 +38,7 @@ var claims = []string{
 	"a hole found in the map", "a target with old data",
 }
 
-// claims9 lists what lives in DRBD 9's dialect must cover. It has only the cases that are special to that dialect.
+// claims9 lists what runs in DRBD 9's dialect must cover. It has only the cases that are special to that dialect.
 var claims9 = []string{
 	"handshake rule just-created-both", "handshake rule just-created-self", "handshake rule reconnected", "handshake rule crashed-primary",
 	"handshake rule both-off", "handshake rule bitmap-peer", "handshake rule bitmap-self",
@@ -48,7 +48,7 @@ var claims9 = []string{
 	"repl WFBitMapT -> SyncTarget", "repl Ahead -> SyncSource", "repl Behind -> SyncTarget",
 }
 
-// boldClaims lists the cases that the bold lives of a pair must cover at every protocol level, besides each venture.
+// boldClaims lists the cases that the bold runs of a pair must cover at every protocol level, besides each venture.
 var boldClaims = []string{
 	"taken down in order", "handed over under open devices", "an engine died while it resumed", "a disk replaced",
 	"a peer removed and added", "a disk error and a broken network", "fence-peer failed",
@@ -58,7 +58,7 @@ var boldClaims = []string{
 // event RESEND, so that event is never counted.
 var notClaimed = []string{"RESEND"}
 
-// UnmetAt returns the claimed cases that never happened in a run of lives at a protocol level.
+// UnmetAt returns the claimed cases that never happened in a series of runs at a protocol level.
 func UnmetAt(level uint32, c Coverage) (unmet []string) {
 	all := slices.Clone(boldClaims)
 	for i := range ventures {

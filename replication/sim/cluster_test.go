@@ -40,7 +40,7 @@ var (
 	clusterSeed  = stdflag.Uint64("cluster.seed", 0, "simulate this cluster alone, from 1 on, and trace it")
 )
 
-// forSeeds lives a story in clusters of three, in sync, whose first node is Primary.
+// forSeeds runs a story in clusters of three, in sync, whose first node is Primary.
 func forSeeds(t *testing.T, n uint64, story func(c *Cluster, a, b, d *Node)) {
 	t.Helper()
 	first, n := uint64(1), cmp.Or(*clusterSeeds, n)
@@ -152,7 +152,7 @@ func TestClusterChain(t *testing.T) {
 	})
 }
 
-// A peer that goes silent costs a write its time-outs, and the other peer nothing.
+// A peer that goes silent costs a write its timeouts, and the other peer nothing.
 func TestClusterSilentPeer(t *testing.T) {
 	forSeeds(t, 10, func(c *Cluster, a, b, d *Node) {
 		c.linkOf(a, d).CutTo(a)

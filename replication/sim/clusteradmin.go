@@ -46,7 +46,7 @@ func (c *Cluster) within(d int64, cond func() bool) bool {
 	return false
 }
 
-// await fails the life unless cond holds within 120 seconds. Like within, it tests cond only at intervals.
+// await fails the run unless cond holds within 120 seconds. Like within, it tests cond only at intervals.
 func (c *Cluster) await(what string, cond func() bool) {
 	if !c.within(120*Second, cond) {
 		c.failf("not within 120 s: %s\n%s", what, c.Dump())

@@ -13,15 +13,15 @@ import (
 // This file checks a cluster beyond what the oracle does: a volume has one writer at a time, and a new
 // Primary has every answered write.
 //
-// The checks of a cluster excuse the following. byitself.go has what the operator may do during a repair.
+// The checks of a cluster tolerate the following. byitself.go has what the operator may do during a repair.
 //
 //   - The two Primaries of a migration are exempt from the checks for one writer. A flush on one of them has to make only
 //     its own node's writes stable.
 //   - A write without FUA may be missing on a disk that has dropped its cache, until its daemon gets the error of the
 //     failed flush. The comparisons of disks leave such a disk out.
-//   - Under protocol C a lost cache excuses only the unflushed writes to the sectors that were in it. After another node's
-//     power cut, a Primary with a good disk has to go on reading even those, until its role or the state of that disk
-//     changes.
+//   - Under protocol C a lost cache explains the loss of only the unflushed writes to the sectors that were in it.
+//     After another node's power cut, a Primary with a good disk has to go on reading even those, until its role or the
+//     state of that disk changes.
 //   - Under protocol A or B, answered writes may be lost when a Primary loses the disk that it reads from, when a node
 //     dies, and when a node is promoted while another is away.
 //   - A node that has lost its vote (docs/internals/protocol.md) may be promoted without the record, but only if it has
@@ -29,17 +29,17 @@ import (
 //     are no majority.
 //   - The operator ends a record by "primary --force" in two cases (force.go): a vote is lost that the majority needs, or
 //     the only disk of a generation was given up before a write was answered in it. The forced node must have every
-//     answered write. The life is then judged by DRBD's promise until the next repair, and a life with migrations ends
+//     answered write. The run is then checked by DRBD's promise until the next repair, and a run with migrations ends
 //     early.
-//   - While the only Primary fails all requests, as it does after a forced demotion that was refused, no mend is demanded,
-//     because the writes of mends fail too. The scrub of the whole cluster and the proof of the checksums are then left out
-//     (corruption.go and checksumrun.go). The second is left out in the lives of pairs too.
+//   - While the only Primary fails all requests, as it does after a forced demotion that was refused, no repair is demanded,
+//     because the writes of repairs fail too. The scrub of the whole cluster and the proof of the checksums are then left out
+//     (corruption.go and checksumrun.go). The second is left out in the runs of pairs too.
 //   - If an error has kept a resync from ending, under pass_on or beside peers that do not ask again for a bad sector, the
 //     operator detaches the target's disk and attaches it again.
-//   - Lives without a record may meet two known faults (docs/internals/cluster.md): a stale read, and among kernels a vote
+//   - Runs without a record may meet two known faults (docs/internals/cluster.md): a stale read, and among kernels a vote
 //     for old data. They recognise each by its cause (knownfault.go), and print how often they met it.
 
-// answer judges a request that succeeded, before the oracle sees it.
+// answer checks a request that succeeded, before the oracle sees it.
 func (s *saga) answer(v *Volume, op *operation, data []uint64) {
 	if op.Errno == 0 && op.op == replication.OpFlush {
 		if op.ousted = s.ousted[v]; op.ousted == 0 {
@@ -128,7 +128,7 @@ func (s *saga) countStaleRead(op *operation, data []uint64) {
 	}
 }
 
-// transition records and judges a change of state that the core of node n reports.
+// transition records and checks a change of state that the core of node n reports.
 func (s *saga) transition(n *Node, t *replication.Transition) {
 	s.aim.note(n)
 	n.releaseKeeper(t)
@@ -203,7 +203,7 @@ func (s *saga) oustOthers(n *Node) {
 	}
 }
 
-// recordEnded judges the end of a record. In a guarded life a record ends only by the operator's primary --force. The
+// recordEnded checks the end of a record. In a guarded run a record ends only by the operator's primary --force. The
 // oracle goes on demanding every answered write.
 func (s *saga) recordEnded(n *Node, t *replication.Transition) {
 	s.promised, s.awaitsRecord = false, true

@@ -10,7 +10,7 @@ import (
 	"github.com/urbd/urbd/replication/md"
 )
 
-// No cluster life does the following:
+// No run of a cluster does the following:
 //
 //   - Without quorum, or with fencing or two Primaries: promoting a node that lacks answered writes, or beside a Primary
 //     that it can't see: Nothing in such a configuration knows better than the operator.
@@ -23,33 +23,33 @@ import (
 //   - del-peer on a node without an attached disk, and forget-peer on only some nodes, under quorum: The node then counts
 //     other voters than its peers do.
 //   - resume-io under a fencing policy: It tells the node that the peer is fenced.
-//   - A flush under protocol A or B: It promises the peers only an order there, which the lives of pairs judge.
+//   - A flush under protocol A or B: It promises the peers only an order there, which the runs of pairs check.
 //
-// These are not the operator's fault, and cluster lives still lack them:
+// These are not the operator's fault, and cluster runs still lack them:
 //
 //   - There are no kernel nodes, and no node works without any configured peer.
 //   - No link breaks between two Primaries that keep no record.
-//   - The only good disk is detached by force only in lives with free promotion.
-//   - The only good disk gets no I/O errors without a record, after a vote was lost, or under pass_on. In those lives no
+//   - The only good disk is detached by force only in runs with free promotion.
+//   - The only good disk gets no I/O errors without a record, after a vote was lost, or under pass_on. In those runs no
 //     disk begins to fail while a daemon is paused, a stream is held up, or an invalidate, disconnect, detach, outdate or
 //     resize is under way, because the other copy may be about to go.
-//   - No life loses a vote while disks fail.
-//   - Faults in the middle of a resize are left to aimed lives and the sweep.
+//   - No run loses a vote while disks fail.
+//   - Faults in the middle of a resize are left to aimed runs and the sweep.
 
-// saga is a random life of a cluster of 2 to 7 nodes.
+// saga is a random run of a cluster of 2 to 7 nodes.
 type saga struct {
 	*Cluster
 	dice      *Rand
 	errorDice *Rand // errorDice chooses how disks fail. If it is nil, disks only run out of space.
 	mix       mix
-	aim       *aim // aim is nil unless the life is aimed.
+	aim       *aim // aim is nil unless the run is aimed.
 	descent   descent
 	agreement agreement
 
-	// guarded is true in the lives that rely on quorum majority and protocol C, where operators promote any node at any
-	// time. In other lives they first check that a promotion is safe, as a cluster manager with fencing does.
+	// guarded is true in the runs that rely on quorum majority and protocol C, where operators promote any node at any
+	// time. In other runs they first check that a promotion is safe, as a cluster manager with fencing does.
 	guarded   bool
-	eager     bool               // Each node of this guarded life tries to become Primary when it sees no Primary.
+	eager     bool               // Each node of this guarded run tries to become Primary when it sees no Primary.
 	rose      map[*Node]uint64   // When the node was promoted, by the oracle's clock.
 	roseAt    map[*Node]int64    // When the node was promoted, by the world's clock.
 	ousted    map[*Volume]uint64 // When a promotion or another node's write replaced this Primary (oracle's clock).
@@ -57,7 +57,7 @@ type saga struct {
 	flushedIn map[uint16]uint64  // By volume: the generation in which the last flush was answered.
 	partners  map[*Node]*partnership
 
-	// promised is true while a guarded cluster keeps its record. No known fault is excused then.
+	// promised is true while a guarded cluster keeps its record. No known fault is tolerated then.
 	promised     bool
 	awaitsRecord bool // A record has ended, and the next repair must lead to a new one.
 	lostVote     lostVote
@@ -72,9 +72,9 @@ type saga struct {
 
 	preset uint64 // The day-0 generation that new disks are given, or 0 for none.
 
-	comparesDisks bool // Invariants 1 and 2 are checked during the life. Stories that damage a disk leave this off.
-	hasRaces      bool // The life consists of races in place of chapters.
-	isSick        bool // The life consists of sick chapters.
+	comparesDisks bool // Invariants 1 and 2 are checked during the run. Stories that damage a disk leave this off.
+	hasRaces      bool // The run consists of races in place of chapters.
+	isSick        bool // The run consists of sick chapters.
 	hasRot        bool // Disks decay, and are scrubbed.
 	isRepairing   bool
 	hasStalls     bool  // Single streams of connections are held up.
@@ -86,7 +86,7 @@ const (
 	maxDeclined  = 1000 // More declined resync offers than this mean that a bitmap is sent over and over.
 )
 
-// LiveCluster simulates one random life of a cluster. It ignores the options that are for pairs: Chapters, Looks, Mute,
+// LiveCluster simulates one random run of a cluster. It ignores the options that are for pairs: Chapters, Looks, Mute,
 // Level, Cautious and KeepsCaches.
 func LiveCluster(o Options) (l Life) {
 	s := newSaga(o)
@@ -132,7 +132,7 @@ func (s *saga) awaitRecord() {
 	s.promised = true
 }
 
-// isPromised reports whether a volume is judged by the promise of a record.
+// isPromised reports whether a volume is checked by the promise of a record.
 func (s *saga) isPromised(v *Volume) bool { return s.promised || s.firstVolumePromised && v.num == 0 }
 
 // attempt runs a story and returns its failure, or nil. A known fault or a situation that is out of scope ends the
@@ -198,7 +198,7 @@ func (s *saga) chapter() {
 	}
 }
 
-// inhabit creates the saga's cluster and installs the hooks that judge it. The cores run with nothing configured.
+// inhabit creates the saga's cluster and installs the hooks that check it. The cores run with nothing configured.
 func (s *saga) inhabit(seed uint64, n int, conf PairConfig) {
 	s.Cluster = NewCluster(seed, n, conf)
 	s.Conf.Sectors = cmp.Or(conf.Disk.DiskSize, conf.Sectors)
@@ -217,7 +217,7 @@ func ClusterSize(seed uint64) int {
 	return n
 }
 
-// drawSize draws the number of nodes of a life, and returns the generator from which the life draws the rest.
+// drawSize draws the number of nodes of a run, and returns the generator from which the run draws the rest.
 func drawSize(seed uint64) (dice *Rand, nodes int) {
 	dice = &Rand{seed ^ 0xc105}
 	sizes := []int{2, 2, 2, 3, 3, 3, 3, 3, 3, 3, 4, 4, 4, 5, 5, 6, 7}

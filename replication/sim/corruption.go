@@ -19,9 +19,9 @@ import (
 // from spreading it, so the checks would have to tolerate both. This way they still demand the true data of every disk.
 // A repair that lets a corrupt or an older copy win writes that value for good, and is found like any lost write.
 
-// In lives with Options.Checksums every read of a disk with checksums meets the rot: see checksumcheck.go.
+// In runs with Options.Checksums every read of a disk with checksums meets the corruption: see checksumcheck.go.
 
-// rotMark is in the highest bits of each rotten value.
+// rotMark is in the highest bits of each corrupt value.
 const rotMark = 0xb0b0 << 48
 
 func isRotten(value uint64) bool { return value>>48 == rotMark>>48 }
@@ -34,7 +34,7 @@ func (d *Disk) rot(s unit.Sector) {
 	d.rotten[s] = rotMark | d.w.rng.Uint64()>>16
 }
 
-// showRot changes the data of a read if it is for a look.
+// showRot changes the data of a read if it is for a comparison.
 func (v *Volume) showRot(io *replication.DiskIO, data []uint64) {
 	if len(v.disk.rotten) > 0 && v.n.Core.ReadsForLook(io.ID) {
 		v.disk.addRot(io.Sector, data)
@@ -50,7 +50,7 @@ func (d *Disk) addRot(from unit.Sector, data []uint64) {
 	}
 }
 
-// wouldSpreadRot reports whether a mend is about to copy rot because no other copy can be read. It cannot know better.
+// wouldSpreadRot reports whether a repair is about to copy corruption because no other copy can be read. It cannot know better.
 func (w *World) wouldSpreadRot(copies []look.Copy, winner []uint64) bool {
 	isExcused := slices.ContainsFunc(winner, isRotten) && !mend.Block{Copies: copies}.Differs()
 	if isExcused {
@@ -59,7 +59,7 @@ func (w *World) wouldSpreadRot(copies []look.Copy, winner []uint64) bool {
 	return isExcused
 }
 
-// decay lets some sectors of the disks rot or fail, and scrubs around them from some node.
+// decay corrupts some sectors of the disks or lets them fail, and scrubs around them from some node.
 func (s *saga) decay() {
 	vol, at := s.dice.Intn(len(s.Nodes[0].vols)), unit.Sector(s.dice.Intn(int(s.Conf.Sectors)))
 	for range s.dice.Intn(3) {
@@ -79,7 +79,7 @@ func (s *saga) decay() {
 	n.vols[vol].scrub(mend.Range{Offset: from.Bytes(), Bytes: uint32(min(around, s.Conf.Sectors-from).Bytes())}, s.repairing(vol))
 	if n.Core != nil && n.open() && !s.isUnwanted(n) && s.upper == nil && s.dice.Chance(0.5) {
 		life := n.life
-		s.after(s.dice.Between(0, 1e6<<s.dice.Intn(6)), func() { // This write meets the mend.
+		s.after(s.dice.Between(0, 1e6<<s.dice.Intn(6)), func() { // This write meets the repair.
 			if n.life == life && n.open() && !s.isUnwanted(n) && s.upper == nil && !s.isRepairing {
 				n.vols[vol].Submit(replication.OpWrite, at, 1, false, nil)
 			}
@@ -103,7 +103,7 @@ func (w *World) repairing(vol int) func(mend.Block) mend.Policy {
 	}
 }
 
-// scrubWholeCluster damages each disk of a whole cluster. One scrub under load has to find exactly that damage, and to mend
+// scrubWholeCluster damages each disk of a whole cluster. One scrub under load has to find exactly that damage, and to repair
 // it without the loss of a disk.
 func (s *saga) scrubWholeCluster() {
 	var disks []*Volume
@@ -123,7 +123,7 @@ func (s *saga) scrubWholeCluster() {
 		return
 	}
 	if s.inUse()[0].Core.Status().FailIO {
-		return // A forced demotion was refused, and the writes of mends fail like all others.
+		return // A forced demotion was refused, and the writes of repairs fail like all others.
 	}
 	if s.Conf.Net.OnCongestion == replication.OCPullAhead {
 		return // The load would make the other disks Outdated.
@@ -134,7 +134,7 @@ func (s *saga) scrubWholeCluster() {
 	const blocks = 128
 	damaged := map[uint64]bool{}
 	for i, v := range disks {
-		for block, was := range v.disk.ledger.refusals { // Earlier rot may have left its block tainted.
+		for block, was := range v.disk.ledger.refusals { // Earlier corruption may have left its block tainted.
 			if was != neverRefused {
 				damaged[unit.Bit(block).Sector().Bytes()] = true
 			}
@@ -173,7 +173,7 @@ func (v *Volume) isWornOut() bool {
 	return d.BadPlaces > badblocks.Budget/2
 }
 
-// scrubOnce mends the first blocks of volume 0, and reports whether some have to be compared again.
+// scrubOnce repairs the first blocks of volume 0, and reports whether some have to be compared again.
 func (s *saga) scrubOnce(ctx context.Context, copies mend.Volume, blocks uint32, damaged map[uint64]bool) (again bool) {
 	report, err := copies.Compare(ctx, mend.Range{Bytes: blocks * unit.BlockSize})
 	for _, b := range report.Blocks {

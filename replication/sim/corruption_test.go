@@ -12,7 +12,7 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// In these tests disks have bad sectors, or rot, and the copies mend each other.
+// In these tests disks have bad sectors, or corruption, and the copies repair each other.
 
 func mending(s *stage) { s.prepare = func() { s.mendsBadSectors = true } }
 
@@ -140,7 +140,7 @@ func TestLookGivesWayToAWrite(t *testing.T) {
 	}, majority, mending)
 }
 
-// The Primary's disk has rotted for good, and it loses its power while it writes to the same extent.
+// The Primary's disk has been corrupted for good, and it loses its power while it writes to the same extent.
 func TestCrashDoesNotSpreadWhatAScrubHasFound(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.primary(nA)

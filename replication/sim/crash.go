@@ -46,11 +46,11 @@ func (r CrashReport) String() string {
 		r.Images, r.Torn, r.Mixed, r.Twice, r.Moments, r.Pairs, r.Revived, r.Split, r.Unrelated)
 }
 
-// crash is a pair's life that is checked at many moments for what a power cut of both nodes could leave, in every order
-// of writes that the flushes allow. The checks work on copies, so the life goes on undisturbed.
+// crash is a pair's run that is checked at many moments for what a power cut of both nodes could leave, in every order
+// of writes that the flushes allow. The checks work on copies, so the run goes on undisturbed.
 type crash struct {
 	*Story
-	rng    Rand // The checks have their own generator, so that they do not change the life.
+	rng    Rand // The checks have their own generator, so that they do not change the run.
 	report CrashReport
 	want   int             // How many images to check.
 	chance float64         // The probability of a check after an event, while meta data are not yet stable.
@@ -62,7 +62,7 @@ const (
 	revivesPerCut = 2  // The limit on covered pairs of images that are booted for one moment.
 )
 
-// CrashImages simulates the life of a seed until it has checked want images, but for at most three chapters. It returns
+// CrashImages simulates the run of a seed until it has checked want images, but for at most three chapters. It returns
 // the counts and the first failure, which is nil if all checks passed.
 //
 // A durable write is in an image only with all that was completed before it began. Everything else since the last flush
@@ -112,11 +112,11 @@ func CrashImages(seed uint64, want int, log func(string)) (report CrashReport, f
 	return
 }
 
-// enough is the panic value that ends a life once enough images have been checked.
+// enough is the panic value that ends a run once enough images have been checked.
 type enough struct{}
 
 // newCrashStory draws a pair with a random format and place of the meta data, and with more extents than al-extents.
-// Its disks have no I/O errors; the lives of Simulate cover those.
+// Its disks have no I/O errors; the runs of Simulate cover those.
 func newCrashStory(seed uint64) *Story {
 	r := Rand{seed ^ 0xc0de}
 	conf := DefaultPair()

@@ -9,7 +9,7 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// B and C are each attached twice after a power cut, before they meet. Their bits are guesses all the same, so the target
+// B and C are each attached twice after a power cut, before they meet. Their bits are crash-dirty all the same, so the target
 // must save the blocks that the resync changes.
 func TestGuessesOutlastASecondAttach(t *testing.T) {
 	play(t, 3, func(s *stage) {
@@ -29,8 +29,8 @@ func TestGuessesOutlastASecondAttach(t *testing.T) {
 	}, majority, slowly)
 }
 
-// Only the crash of B has marked the block, and B forgets that at its second attach. Its copy no longer counts either. But nobody
-// vouches for the copy of A, so B must save its own.
+// Only the crash of B has marked the block, and B forgets that at its second attach. Its copy no longer counts either.
+// But nobody vouches for the copy of A, so B must save its own.
 func TestBlockInDoubtIsAGuess(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.partsWithOtherLogs()

@@ -107,7 +107,7 @@ func TestInformantThatWasAwayForLong(t *testing.T) {
 	}, majority, clients(nD))
 }
 
-// primary --force overrules the informants.
+// primary --force overrules the current voters.
 func TestForceOverrulesAnInformant(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.primary(nA)
@@ -139,7 +139,7 @@ func TestRefusedWriteWaitsForAGeneration(t *testing.T) {
 	})
 }
 
-// An informant with a disk is restarted or cut off at each moment of a fail-over, with and without a record.
+// A current voter with a disk is restarted or cut off at each moment of a fail-over, with and without a record.
 func TestVoteWithoutADiskOutlastsARestart(t *testing.T) {
 	const plot = "3/fail over after a vote without a disk"
 	p := allPlots(t, func(name string) bool { return name == plot })[0]
@@ -174,8 +174,8 @@ func TestAckOfADiskThatIsLeftBehind(t *testing.T) {
 	}, clients(nC))
 }
 
-// A Primary begins a generation and is cut off. Another node writes with a detached node as its informant.
-// That informant must not give the first Primary quorum again.
+// A Primary begins a generation and is cut off. Another node writes with a detached node as its current voter.
+// That current voter must not give the first Primary quorum again.
 func TestInformantKnowsASibling(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.primary(nA)
@@ -216,7 +216,7 @@ func TestInformantOfDiscardedDataGivesWayToAllDisks(t *testing.T) {
 	}, clients(nC))
 }
 
-// In this life a restarted node without a whole disk meets a suspended Primary that was replaced, and there is no record.
+// In this run a restarted node without a consistent disk meets a suspended Primary that was replaced, and there is no record.
 func TestRestartedInformantInALife(t *testing.T) {
 	if l := LiveCluster(Options{Seed: 93222699, Skewed: true}); l.Fail != nil {
 		t.Error(l.Fail.What)
@@ -349,7 +349,7 @@ func majorityWithoutRecord(s *stage) {
 }
 
 // restartsAfterWriteWithoutB has A answer a write by the vote of the tie-breaker C. Then all nodes are killed and
-// started again, so that no informant of that write is left. The link between A and B is cut before they start.
+// started again, so that no current voter of that write is left. The link between A and B is cut before they start.
 func (s *stage) restartsAfterWriteWithoutB() {
 	s.primary(nA)
 	s.write(nA, 0, 1)

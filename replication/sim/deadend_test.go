@@ -8,7 +8,7 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// In this life the nodes keep no record. A node without its disk votes for a generation in which writes are answered.
+// In this run the nodes keep no record. A node without its disk votes for a generation in which writes are answered.
 // It then gets a sibling of that generation by a resync, and is promoted. It must heed what it remembers itself.
 func TestInformantIsPromotedAtADeadEnd(t *testing.T) {
 	if l := LiveCluster(Options{Seed: 92038009}); l.Fail != nil {
@@ -16,7 +16,7 @@ func TestInformantIsPromotedAtADeadEnd(t *testing.T) {
 	}
 }
 
-// These are the same steps. Only primary --force lets the informant use the data that lack the answered write.
+// These are the same steps. Only primary --force lets the current voter use the data that lack the answered write.
 func TestOnlyForceLeadsOutOfADeadEnd(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.do(nB, detaching)
@@ -133,8 +133,8 @@ func TestClientUsesTheDeadEndThatWasChosen(t *testing.T) {
 	}, besideAClientWithoutRecords...)
 }
 
-// The restarted client has forgotten the other branch, and calls the dead end settled. The informant B does not accept
-// that, so it has nothing to relay. It must not ask its peers for their standings over and over.
+// The restarted client has forgotten the other branch, and calls the dead end settled. The current voter B does not accept
+// that, so it has nothing to relay. It must not ask its peers for their status reports over and over.
 func TestInformantRelaysNoDeadEnd(t *testing.T) {
 	play(t, 4, func(s *stage) {
 		s.forksBesideAClient(nA, nC)

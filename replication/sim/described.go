@@ -12,7 +12,7 @@ import (
 
 // This file names packets and changes of state, for the trace and for the coverage.
 
-// namer caches the names for the coverage, because a life counts millions of events under a few names.
+// namer caches the names for the coverage, because a run counts millions of events under a few names.
 type namer struct {
 	packets     map[wire.Code]string
 	transitions map[transitionKind]string

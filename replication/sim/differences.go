@@ -9,9 +9,9 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file checks invariants 1 and 2 of the lower layer while a life goes on. Each block in which two disks differ
+// This file checks invariants 1 and 2 of the lower layer while a run goes on. Each block in which two disks differ
 // has a bit on one of them or is still being written, and a current disk has every answered write. A breach seldom
-// shows at the end of a life, because a repeated write or the resync of an activity log covers it up.
+// shows at the end of a run, because a repeated write or the resync of an activity log covers it up.
 
 // judgeDifferencesAfter checks a volume when its node has dropped bits, or its disk has become UpToDate.
 func (s *saga) judgeDifferencesAfter(n *Node, t *replication.Transition) {
@@ -53,7 +53,7 @@ func (v *Volume) hasUnreportedCacheLoss() bool {
 	return v.n.w.now < at || slices.ContainsFunc(v.n.late, func(ev replication.Event) bool { return ev.Errno != 0 && ev.Now == at })
 }
 
-// judgeTwoDisks fails the life if two disks differ in a sector that neither core knows may differ. It judges only
+// judgeTwoDisks fails the run if two disks differ in a sector that neither core knows may differ. It checks only
 // consistent disks of the same generation. Between other disks, a resync source may offer more blocks than it has
 // marked.
 func (s *saga) judgeTwoDisks(v, w *Volume) {
@@ -125,7 +125,7 @@ func (s *saga) judgeCache(v *Volume) {
 }
 
 // differsFromAnother reports whether the data of v differ from those of another disk. To save time, judgeCurrentDisks
-// skips a disk that equals all others. A write that all disks lack is still found at the end of the life, unless it has
+// skips a disk that equals all others. A write that all disks lack is still found at the end of the run, unless it has
 // been overwritten by then.
 func (s *saga) differsFromAnother(v *Volume) bool {
 	return slices.ContainsFunc(s.Nodes, func(o *Node) bool {

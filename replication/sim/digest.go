@@ -7,8 +7,8 @@ import (
 	"github.com/urbd/urbd/replication/look"
 )
 
-// digest is a checksum of the effects that the cores asked for, in order. Two lives with the same digest count as the
-// same life, so a change that must not alter behaviour has to keep the digest.
+// digest is a checksum of the effects that the cores asked for, in order. Two runs with the same digest count as the
+// same run, so a change that must not alter behaviour has to keep the digest.
 //
 // It covers every effect, and the bytes of every packet. It leaves out the texts for people, the causes of changes,
 // and the values of IOIDs, which mean nothing outside the core.

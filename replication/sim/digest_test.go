@@ -14,7 +14,7 @@ func TestDigestCoversEveryEffect(t *testing.T) {
 		"Conn.Why", "Reply.Text", "Trace.Why", // They are texts for people.
 		"Trace.Cause",       // It explains a change, as Trace.Why does, and the change itself is in the digest.
 		"Send.Packet",       // Node.send adds its bytes.
-		"States",            // They only repeat the trace for listeners, and lives leave them off.
+		"States",            // They only repeat the trace for listeners, and runs leave them off.
 		"Answers", "Coming", // Only a Guard hears them, and what it makes of them is in the later effects.
 		// Only the daemon's zeroing of new room heeds these, and the simulator does not play that.
 		"Resize.HasGrown", "Resize.Zeroes", "Resize.KeepsData", "Resize.AssumesClean",
@@ -63,7 +63,7 @@ func TestDigestCoversEveryEffect(t *testing.T) {
 	}
 }
 
-// playPinned is play for a scenario that no life reaches. Like the fixed lives, it has to keep its digest unless a
+// playPinned is play for a scenario that no run reaches. Like the fixed runs, it has to keep its digest unless a
 // change is meant to alter what the cores do.
 func playPinned(t *testing.T, want digest, n int, story func(*stage), setups ...setup) {
 	t.Helper()

@@ -59,7 +59,7 @@ func hits(bad []sectorRange, from unit.Sector, n int) bool {
 	return false
 }
 
-// rewritten repairs the unreadable ranges that a write covers completely, and ends the rot below it.
+// rewritten repairs the unreadable ranges that a write covers completely, and ends the corruption below it.
 func (d *Disk) rewritten(from unit.Sector, n int) {
 	keep := d.unreadable[:0]
 	for _, b := range d.unreadable {
@@ -162,8 +162,8 @@ func (d *Disk) errno(op replication.Op, from unit.Sector, n int) int32 {
 type content struct {
 	data []uint64
 	meta []byte
-	sums []byte // The area of the checksums, in lives that have them.
-	seal uint64 // The seal under which that area counts, or 0.
+	sums []byte // The area of the checksums, in runs that have them.
+	seal uint64 // The epoch under which that area counts, or 0.
 }
 
 func (c content) clone() content {

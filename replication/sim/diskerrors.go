@@ -7,7 +7,7 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file injects temporary disk errors into the life of a cluster.
+// This file injects temporary disk errors into the run of a cluster.
 
 // diskErrors are the ways in which a disk fails.
 var diskErrors = []struct {
@@ -24,7 +24,7 @@ var diskErrors = []struct {
 	{"meta data fail", func(v *Volume) { v.meta.MetaErrors = 0.5 }},
 }
 
-// varyDiskErrors lets the disks of a life fail in all the ways of diskErrors. It also gives some lives "on-io-error
+// varyDiskErrors lets the disks of a run fail in all the ways of diskErrors. It also gives some runs "on-io-error
 // pass_on".
 func (s *saga) varyDiskErrors(seed uint64) {
 	s.errorDice = &Rand{seed ^ 0x9a55}
@@ -117,7 +117,7 @@ func (s *saga) detachAfterFailedResync() {
 }
 
 // verifyAfterReadErrors repeats each verify that may have taken an unreadable block for a difference, because such
-// marks stay until an operator acts. If the blocks do differ, the new verify marks them again, and the life fails.
+// marks stay until an operator acts. If the blocks do differ, the new verify marks them again, and the run fails.
 func (s *saga) verifyAfterReadErrors() {
 	for _, n := range s.Nodes {
 		if n.Core == nil {

@@ -152,7 +152,7 @@ func TestFailedReadLeavesNoMarks(t *testing.T) {
 }
 
 // A Primary's disk fails a write that a peer does. The Primary attaches the disk again, and is demoted before it has
-// judged it. The disk must not pass for one that has the data which the Primary had announced.
+// checked it. The disk must not pass for one that has the data which the Primary had announced.
 func TestDiskAttachedDuringADemotionHasItsOwnStamp(t *testing.T) {
 	play(t, 2, func(s *stage) {
 		s.primary(nA)

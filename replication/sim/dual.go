@@ -8,10 +8,10 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file has the parts of a full life that are special to two Primaries. Applications write on both nodes, often to
+// This file has the parts of a full run that are special to two Primaries. Applications write on both nodes, often to
 // the same few blocks.
 
-// twoPrimaries allows two Primaries in 15 percent of the lives that use protocol C.
+// twoPrimaries allows two Primaries in 15 percent of the runs that use protocol C.
 func (c *PairConfig) twoPrimaries(r *Rand) {
 	if !r.Chance(0.15) || c.Net.Protocol != replication.ProtocolC {
 		return
@@ -52,7 +52,7 @@ func (s *Story) eitherPrimary(p *Node) *Node {
 }
 
 // secondPrimary sometimes promotes the other node too, if two Primaries are allowed and the pair is in sync. It first
-// calls withoutDisk, which acts only in lives with late disks.
+// calls withoutDisk, which acts only in runs with late disks.
 func (s *Story) secondPrimary() {
 	s.withoutDisk()
 	if !s.Conf.Net.TwoPrimaries || !s.dice.Chance(0.3) || s.Primary() == nil || s.bothPrimary() || !s.InSync() {

@@ -39,7 +39,7 @@ func TestResyncUndoesAWriteThatOnlyItsTargetGot(t *testing.T) {
 	}
 }
 
-// In these lives a failed write stayed on the target of a resync, and the disks were UpToDate with different data.
+// In these runs a failed write stayed on the target of a resync, and the disks were UpToDate with different data.
 func TestLivesWithAFailedWriteOnATarget(t *testing.T) {
 	for _, seed := range []uint64{88846600, 88847804} {
 		if l := LiveCluster(Options{Seed: seed, Skewed: true}); l.Fail != nil {

@@ -254,7 +254,7 @@ func TestSecondaryDiesBeforeItHearsOfAFailedFlush(t *testing.T) {
 	}, suspending, volatileCaches)
 }
 
-// In the second life the daemon answers a write that its disk has lost, just before it gets the error of the flush.
+// In the second run the daemon answers a write that its disk has lost, just before it gets the error of the flush.
 func TestLifeWithAFailedFlushInAPause(t *testing.T) {
 	for _, seed := range []uint64{93676613, 95305595} {
 		if l := LiveCluster(Options{Seed: seed, Skewed: true}); l.Fail != nil {

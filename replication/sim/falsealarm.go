@@ -11,7 +11,7 @@ import (
 // This file makes verifies report differences in blocks that are equal. No disk is really corrupted, so the checks can
 // still demand equal data. They would notice if a resync skipped a dirty block because it mistook it for a finding.
 
-// allowFalseAlarms turns false alarms on in every third life whose nodes all keep findings.
+// allowFalseAlarms turns false alarms on in every third run whose nodes all keep findings.
 func (w *World) allowFalseAlarms(seed uint64) {
 	setsBits := func(l *link) bool { return l.Release == 0 }
 	w.raisesFalseAlarms = seed%3 == 0 && !slices.ContainsFunc(w.links, setsBits)

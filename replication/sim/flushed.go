@@ -6,15 +6,15 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// localFlush reports whether the nodes of a life answer a flush as DRBD does, as soon as the Primary's disk has done
+// localFlush reports whether the nodes of a run answer a flush as DRBD does, as soon as the Primary's disk has done
 // it.
 func localFlush(seed uint64) bool { return seed%4 == 3 }
 
-// journal tells whether the applications of a life flush after nearly each write.
+// journal tells whether the applications of a run flush after nearly each write.
 func journal(seed uint64) bool { return seed%10 == 6 }
 
-// logged returns the operation to submit in place of op. In a life with journalling applications (see journal), writes
-// and flushes mostly alternate. In other lives logged returns op.
+// logged returns the operation to submit in place of op. In a run with journalling applications (see journal), writes
+// and flushes mostly alternate. In other runs logged returns op.
 func (v *Volume) logged(op replication.Op, rng *Rand) replication.Op {
 	if !v.n.w.journal || rng.Chance(0.1) {
 		return op

@@ -54,7 +54,7 @@ func TestFoldedEpochEnds(t *testing.T) {
 	}
 }
 
-// Writes that take longer than an epoch's life leave nothing to fold. The peer still need not flush between them.
+// Writes that take longer than an epoch's run leave nothing to fold. The peer still need not flush between them.
 func TestSlowStreamKeepsItsEpoch(t *testing.T) {
 	play(t, 2, func(s *stage) {
 		s.primary(nA)

@@ -7,7 +7,7 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file is the operator who ends a record with primary --force. A life allows that only where the simulator itself
+// This file is the operator who ends a record with primary --force. A run allows that only where the simulator itself
 // knows that the record can never allow a promotion again, or that kernels have no good disk left.
 
 // needsForce reports whether some volume has lost a vote that its majority needs, or its last current disk, or its last
@@ -23,7 +23,7 @@ func (s *saga) needsForce() bool {
 	})
 }
 
-// promoteByForce forces a node that has every answered write, and whose disks no other whole disk is ahead of. It
+// promoteByForce forces a node that has every answered write, and whose disks no other consistent disk is ahead of. It
 // prefers a node that is Primary already, and demotes all others. It does nothing while there is no such node.
 func (s *saga) promoteByForce() {
 	isBehind := func(v *Volume) bool {

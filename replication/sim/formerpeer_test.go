@@ -37,7 +37,7 @@ func (s *stage) removesPeers(n int) {
 	}
 }
 
-// addsPeers begins with the highest node-id, so that a client comes before the disks. It then mends the cluster.
+// addsPeers begins with the highest node-id, so that a client comes before the disks. It then repairs the cluster.
 func (s *stage) addsPeers(n int) {
 	for id, v := range slices.Backward(s.Nodes) {
 		if id != n {
@@ -53,7 +53,7 @@ func (s *stage) attachesAgain(n int) {
 	s.are(state.UpToDate, n)
 }
 
-// restartsAtRest restarts a node when its meta data are written, with all peers configured. It then mends the cluster.
+// restartsAtRest restarts a node when its meta data are written, with all peers configured. It then repairs the cluster.
 func (s *stage) restartsAtRest(n int) {
 	s.Run(30 * Second)
 	s.kill(n)

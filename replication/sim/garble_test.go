@@ -9,10 +9,10 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// garbler changes single packets of a life. It prefers the kinds of packet that it has seen least.
+// garbler changes single packets of a run. It prefers the kinds of packet that it has seen least.
 type garbler struct {
 	dice Rand
-	skip int // How many packets pass unchanged first, so that all parts of a life get their turn.
+	skip int // How many packets pass unchanged first, so that all parts of a run get their turn.
 	seen map[wire.Code]int
 }
 
@@ -40,9 +40,9 @@ func (g *garbler) garble(packet []byte) {
 	binary.BigEndian.PutUint32(body[g.dice.Intn(len(body)/4)*4:], edges[g.dice.Intn(len(edges))])
 }
 
-// A peer's fault must not make the core panic. Here the nodes of a cluster's life get packets in which a field is
-// wrong. The life may then fail in any other way, since a peer that lies can spoil data. -cluster.seed
-// and -cluster.seeds choose other lives.
+// A peer's fault must not make the core panic. Here the nodes of a cluster's run get packets in which a field is
+// wrong. The run may then fail in any other way, since a peer that lies can spoil data. -cluster.seed
+// and -cluster.seeds choose other runs.
 func TestGarbledPackets(t *testing.T) {
 	first := max(*clusterSeed, 1)
 	for seed := first; seed < first+cmp.Or(*clusterSeeds, 20); seed++ {

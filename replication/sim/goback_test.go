@@ -89,7 +89,7 @@ func TestResumingPrimaryUsesAnOutdatedDiskOfTheNextGeneration(t *testing.T) {
 }
 
 // The Primary's disk fails to store the next generation. The target of its resync has just inherited that generation,
-// and fails to store it too. Neither node may become an informant of it.
+// and fails to store it too. Neither node may become a current voter of it.
 func TestLifeInWhichNoDiskStoresTheNextGeneration(t *testing.T) {
 	if l := LiveCluster(Options{Seed: 99104377, Skewed: true}); l.Fail != nil {
 		t.Error(l.Fail.What)

@@ -11,11 +11,11 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file has the errands that resize a volume or its activity log while the cluster is in any state. A volume
+// This file has the one-off jobs that resize a volume or its activity log while the cluster is in any state. A volume
 // grows by its option size, or because its backing devices are enlarged one after the other.
 
 // leaveRoomToGrow hides the end of each backing device, so that the devices can be enlarged later. It applies only to
-// lives with one small volume and without the option size.
+// runs with one small volume and without the option size.
 func (s *saga) leaveRoomToGrow() {
 	if s.Conf.Volumes != 1 || s.Conf.Disk.DiskSize != 0 || s.Conf.Sectors != 2048 {
 		return

@@ -64,7 +64,7 @@ func TestHangingPeerIsDroppedInTime(t *testing.T) {
 }
 
 // A write waits for several records in a row, because the Primary drops voters. The tie-breaker is slow, but it
-// stores each record within the time-out, so it stays.
+// stores each record within the timeout, so it stays.
 func TestPeersHaveTheirTimeForEachRecord(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.primary(nA)

@@ -10,7 +10,7 @@ import (
 )
 
 // inspect fills ev with what the core has asked about the data of a read: their checksum, whether they are all zero,
-// and which pieces are not zero. FNV-1a stands in for all hashes but that of looks. The XOR of all sectors stands in
+// and which pieces are not zero. FNV-1a stands in for all hashes but that of comparisons. The XOR of all sectors stands in
 // for a CRC, which is just as linear: the same change to two sectors leaves it as it is.
 func inspect(io *replication.DiskIO, data []uint64, opinion checksum.Opinion, ev *replication.Event) {
 	h, zero := uint64(0xcbf29ce484222325), true

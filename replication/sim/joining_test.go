@@ -36,7 +36,7 @@ func TestDisconnectWhileJoiningExcusesNoPeer(t *testing.T) {
 }
 
 // A disconnect that meets the running transaction waits for its end, and then parts in order. The Primary would
-// otherwise count the disk that it had excused, and lose its quorum.
+// otherwise count the disk that it had excluded, and lose its quorum.
 func TestDisconnectDuringTheConnectTransactionPartsInOrder(t *testing.T) {
 	play(t, 2, func(s *stage) {
 		s.primary(nA)

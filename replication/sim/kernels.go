@@ -6,16 +6,16 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file has the lives in which the nodes take each other for kernel DRBD. It names what urbd does not promise
-// beside a kernel, so that the judges do not ask for it.
+// This file has the runs in which the nodes take each other for kernel DRBD. It names what urbd does not promise
+// beside a kernel, so that the checks do not ask for it.
 //
-// No disk is set back, and no life with free promotion allows two Primaries. A voter without the data may vote for old data
+// No disk is rolled back, and no run with free promotion allows two Primaries. A voter without the data may vote for old data
 // without a restart. The operator runs "primary --force" if no disk is better than Outdated. No node behaves as a real
 // kernel would, so a range of seeds that pass only pins the code for kernel peers.
 //
-// About one of these lives in a hundred still fails. knownFailures in scripts/test/runtests names any among seeds 1 to 40,
-// each with its message and its reason. A listed life that passes, or fails with another message, fails the run. When a
-// change shifts the lives, run "go run ./scripts/sim -cluster -kernels -k -seeds 40", read the trace of each failure with
+// About one of these runs in a hundred still fails. knownFailures in scripts/test/runtests names any among seeds 1 to 40,
+// each with its message and its reason. A listed run that passes, or fails with another message, fails the run. When a
+// change shifts the runs, run "go run ./scripts/sim -cluster -kernels -k -seeds 40", read the trace of each failure with
 // -seed, and bring the list up to date. These kinds are known:
 //
 //   - "the cluster was not repaired": Bits are left because a node waits for a resync that the other has not decided on, or
@@ -24,7 +24,7 @@ import (
 //   - "the exchange of bitmaps does not get on": A node waits for an answer that its peer puts off because it does not
 //     reach the Primary, or for an offer that the peer has not decided on. A kernel would answer at once. The nodes connect
 //     anew.
-//   - "differs, and no bit says so": This is a defect of the core. Never list such a life: mend it.
+//   - "differs, and no bit says so": This is a defect of the core. Never list such a run: repair it.
 
 // takeEachOtherForKernels has no node show that it is urbd.
 func (s *saga) takeEachOtherForKernels() {

@@ -2,7 +2,7 @@ package sim
 
 import "testing"
 
-// Each of these lives meets something that urbd does not promise beside a kernel, and has to pass all the same.
+// Each of these runs meets something that urbd does not promise beside a kernel, and has to pass all the same.
 func TestKernelLivesAreJudgedByDRBDsPromise(t *testing.T) {
 	for _, c := range []struct {
 		seed  uint64

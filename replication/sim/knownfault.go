@@ -7,13 +7,13 @@ import (
 )
 
 // knownFault is a way to lose or misread data that a cluster without a record does not prevent. docs/internals/cluster.md lists
-// these faults. Lives and the sweep take the steps that lead to them, recognise each fault by its cause, and count it
+// these faults. Runs and the sweep take the steps that lead to them, recognise each fault by its cause, and count it
 // in their Coverage. Any other loss is a failure.
 type knownFault string
 
 const (
 	// faultKernelVote: a node that is taken for kernel DRBD gave its vote to a Primary without getting that Primary's
-	// writes, and has now given its vote to a Primary with older data. A life ends here.
+	// writes, and has now given its vote to a Primary with older data. A run ends here.
 	faultKernelVote knownFault = "a kernel without the data voted for old data"
 
 	// faultStaleRead: a Primary answered a read before it noticed that it had been replaced.

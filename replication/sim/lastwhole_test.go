@@ -7,7 +7,7 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// In these stories a cluster must not lose its last whole disk to a state that only one node has stored.
+// In these stories a cluster must not lose its last consistent disk to a state that only one node has stored.
 
 // losesPowerBeforeSuperblock cuts the power of all nodes, and loses the meta data that n is writing.
 func (s *stage) losesPowerBeforeSuperblock(n int) {
@@ -88,7 +88,7 @@ func TestAttachDoesNotWaitForEverForAStoredDisk(t *testing.T) {
 	}, clients(nC), slowly)
 }
 
-// B is Inconsistent in a generation without writes, whose only whole disk is gone. C has the generation before it.
+// B is Inconsistent in a generation without writes, whose only consistent disk is gone. C has the generation before it.
 func TestInconsistentSecondaryLeavesAnUnusedGeneration(t *testing.T) {
 	for _, isUsed := range []bool{false, true} {
 		play(t, 3, func(s *stage) {

@@ -5,12 +5,12 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file has the parts of a full life in which a Primary runs without its disk. Disks open late after a boot, and
+// This file has the parts of a full run in which a Primary runs without its disk. Disks open late after a boot, and
 // other faults follow a detach within milliseconds. A node may be promoted on its peer's data while its own disk has
 // newer data, so each node has an oracle of its own while the two are apart.
 
-// lateDisks draws whether the disks of a life may open late, and if so turns fencing off. It picks 15 percent of the
-// lives with protocol C and a single Primary, which is about a tenth of all lives.
+// lateDisks draws whether the disks of a run may open late, and if so turns fencing off. It picks 15 percent of the
+// runs with protocol C and a single Primary, which is about a tenth of all runs.
 func (c *PairConfig) lateDisks(r *Rand) bool {
 	if !r.Chance(0.15) || c.Net.Protocol != replication.ProtocolC || c.Net.TwoPrimaries {
 		return false
@@ -19,7 +19,7 @@ func (c *PairConfig) lateDisks(r *Rand) bool {
 	return true
 }
 
-// boot brings a node up as "urbdadm up" does. In a life with late disks, half of the boots connect first, and attach
+// boot brings a node up as "urbdadm up" does. In a run with late disks, half of the boots connect first, and attach
 // the disks up to a minute later.
 func (s *Story) boot(n *Node) {
 	if !s.late || !s.dice.Chance(0.5) {
@@ -45,7 +45,7 @@ func (s *Story) attachMissing(n *Node) {
 	}
 }
 
-// withoutDisk acts now and then in a life with late disks. It detaches a disk of the Primary and breaks the network
+// withoutDisk acts now and then in a run with late disks. It detaches a disk of the Primary and breaks the network
 // just afterwards. If there is no Primary, it tries to promote a node, which may have no disk.
 func (s *Story) withoutDisk() {
 	if !s.late || !s.dice.Chance(0.3) {

@@ -37,7 +37,7 @@ func TestLateSizesDoNotUndoAGrowth(t *testing.T) {
 	play(t, 3, story, roomy, majority)
 }
 
-// This needs standings, which a pair without quorum does not send. Such a pair goes back to its larger size.
+// This needs status reports, which a pair without quorum does not send. Such a pair goes back to its larger size.
 func TestLateSizesDoNotUndoAShrink(t *testing.T) {
 	play(t, 2, func(s *stage) {
 		s.use(nA, 0, 1)

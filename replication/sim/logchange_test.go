@@ -9,7 +9,7 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// These tests are about the moments at which the activity log stops standing for an extent. The
+// These tests are about the moments at which the activity log stops status report for an extent. The
 // bits of that extent have to be on the disk by then, whatever was written in the meantime.
 
 const (

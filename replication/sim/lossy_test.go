@@ -31,7 +31,7 @@ func TestLivesOnALossyNetwork(t *testing.T) {
 	}
 }
 
-// The only good disk loses its cache, and gives its data to another before the Primary has judged either of them.
+// The only good disk loses its cache, and gives its data to another before the Primary has checked either of them.
 func TestTargetOfAResyncTakesOverTheDoubtOfItsSource(t *testing.T) {
 	if l := LiveCluster(Options{Seed: 72024887, Skewed: true, Lossy: true}); l.Fail != nil {
 		t.Error(l.Fail.What)
@@ -83,7 +83,7 @@ func TestLivesOfRaces(t *testing.T) {
 	}
 }
 
-// With reads that take up to a second, the resync of this life needs more time than a repair has.
+// With reads that take up to a second, the resync of this run needs more time than a repair has.
 func TestRaceWithALongResync(t *testing.T) {
 	if l := LiveCluster(Options{Seed: 98921940, Skewed: true, Races: true}); l.Fail != nil {
 		t.Error(l.Fail.What)

@@ -6,16 +6,16 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file judges how a Primary reports the loss of its peers' caches (rule 34). The oracle demands that a flush
+// This file checks how a Primary reports the loss of its peers' caches (rule 34). The oracle demands that a flush
 // fails if an earlier write is gone. The check here demands that flushes don't fail without a cause.
 
 // cacheLost tells the oracle that a disk has lost its volatile cache. The other nodes may later take over that disk's
 // data, so unflushed writes may be lost everywhere.
 func (w *World) cacheLost() { w.oracle.loseUnflushed(w.reportsLostCaches()) }
 
-// loseCache tells the oracle that the disk of v is about to lose its volatile cache. That excuses only the unflushed
-// writes to the sectors which are in that cache. Cached meta data do not count, because no answered write may depend on
-// them. The Primaries in keepers have to go on reading those writes.
+// loseCache tells the oracle that the disk of v is about to lose its volatile cache. That explains the loss of only the
+// unflushed writes to the sectors which are in that cache. Cached meta data do not count, because no answered write may
+// depend on them. The Primaries in keepers have to go on reading those writes.
 func (v *Volume) loseCache(keepers nodes.Set) {
 	w := v.n.w
 	w.oracle.release(v.num, v.n.ID)
@@ -81,8 +81,8 @@ func (n *Node) forgetCaches() {
 }
 
 // followOwedWrites tracks which lost writes the node's flushes have to report. A newly promoted Primary need not report
-// earlier losses, unless it resumes after a change of engine. The life fails if a node reports lost writes although none
-// of the disks with which it goes on is in doubt.
+// earlier losses, unless it resumes after a change of engine. The run fails if a node reports lost writes although none
+// of the disks with which it goes on is suspect.
 func (n *Node) followOwedWrites(t *replication.Transition) {
 	switch {
 	case t.Kind == replication.StRole && state.Role(t.To) == state.Primary && !n.resumed:

@@ -9,10 +9,10 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file has a node lose its votes, and judges what that node does before it meets the record again.
+// This file has a node lose its votes, and checks what that node does before it meets the record again.
 // "A lost vote" in docs/internals/protocol.md says what it may do.
 
-// lostVote is what a life knows about the loss.
+// lostVote is what a run knows about the loss.
 type lostVote struct {
 	node        *Node             // It is nil until a node has lost its votes.
 	wasNeeded   bool              // The other voters are no majority.
@@ -22,7 +22,7 @@ type lostVote struct {
 }
 
 // mayLoseVote reports whether the promise allows a node to lose its votes now. It allows that for a minority, so it
-// happens once in a life, and never with two sites. It does not happen while disks fail, because it may end the
+// happens once in a run, and never with two sites. It does not happen while disks fail, because it may end the
 // record, and failDisk has relied on that record.
 func (s *saga) mayLoseVote(n *Node) bool {
 	return s.lostVote.node == nil && s.far == 0 && !s.resuming[n] && !s.anyDiskFails()
@@ -68,7 +68,7 @@ func (s *saga) missesRecord(v *Volume) bool {
 	return s.promised && d.Promise != replication.PromiseRecord
 }
 
-// judgePromotionWithoutRecord judges the promotion of a node that has lost its vote and has not met the record since.
+// judgePromotionWithoutRecord checks the promotion of a node that has lost its vote and has not met the record since.
 // Its disk must be the only one that could be promoted. That is not asked of a node whose vote the majority needed.
 func (s *saga) judgePromotionWithoutRecord(n *Node) {
 	for _, v := range n.vols {
@@ -114,7 +114,7 @@ func (s *saga) noteGenerationWithoutRecord(v *Volume) {
 
 // bypasses reports whether the way from the generation from to gen leads over one that was begun without the
 // record. The record's own Next is skipped then. If some disk had taken that too, the generations have forked. That
-// fails the life while the record lasts.
+// fails the run while the record lasts.
 func (s *saga) bypasses(gen, from uint64) bool {
 	return slices.ContainsFunc(s.lostVote.generations, func(g uint64) bool { return s.descent.stems(gen, g) && s.descent.stems(g, from) })
 }

@@ -270,7 +270,7 @@ func TestRecord_PrimaryGivesWayToAForgottenPromotion(t *testing.T) {
 	}, suspending, forceSecondary, clients(nC))
 }
 
-// The operator of a life demotes a Primary that cannot know of its replacement.
+// The operator of a run demotes a Primary that cannot know of its replacement.
 func TestLifeWithAForgottenPromotion(t *testing.T) {
 	if l := LiveCluster(Options{Seed: 75198129, Skewed: true, Stalls: true, Lossy: true}); l.Fail != nil {
 		t.Error(l.Fail.What)
@@ -407,7 +407,7 @@ func TestRecord_PrimaryWaitsForUnstoredVotes(t *testing.T) {
 }
 
 // A has lost its vote, and begins a generation that no record names. A new disk gets that generation at the start of
-// its first resync, but none of its ancestors. Its node, and the tie-breaker, must take the descent from the whole disk.
+// its first resync, but none of its ancestors. Its node, and the tie-breaker, must take the descent from the consistent disk.
 func TestRecord_NewDiskAfterAnUnrecordedGeneration(t *testing.T) {
 	for fresh, source := range map[int]int{nA: nB, nB: nA} {
 		play(t, 3, func(s *stage) {
@@ -415,7 +415,7 @@ func TestRecord_NewDiskAfterAnUnrecordedGeneration(t *testing.T) {
 			s.write(nA, 0, 1)
 			s.cues["n0 conn"] = s.link(nA, nC).Cut // With some seeds B then stays a voter, and the record outlasts the lost vote.
 			s.do(nB, command{Kind: replication.CmdDisconnect, Peer: nA})
-			s.Run(Second / 100) // A stores that B is excused.
+			s.Run(Second / 100) // A stores that B is excluded.
 			s.restartsWithVote(nA, nil)
 			s.use(nA, 1, 1)
 			s.mend()

@@ -8,12 +8,12 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file is for lives that allow two Primaries and are guarded, which means that quorum protects their promotions.
+// This file is for runs that allow two Primaries and are guarded, which means that quorum protects their promotions.
 // The nodes keep their record while two of them are Primary, so the checks have to know which two nodes may write at
 // the same time.
 
-// outOfScope is the reason for ending a life early, because its unrestricted promotions can no longer be judged. The
-// life's Coverage counts the reason. Without a record, allow-two-primaries lets such promotions create Primaries that
+// outOfScope is the reason for ending a run early, because its unrestricted promotions can no longer be checked. The
+// run's Coverage counts the reason. Without a record, allow-two-primaries lets such promotions create Primaries that
 // later lose each other.
 type outOfScope string
 

@@ -312,7 +312,7 @@ func TestPrimaryGoesOnBesideAPartnerWithoutQuorum(t *testing.T) {
 	}
 }
 
-// In this life only the old Primary flushes after a write of the new one, which then loses that write in a power cut.
+// In this run only the old Primary flushes after a write of the new one, which then loses that write in a power cut.
 // Promise 2 allows that, because a flush covers only the writes of its own node.
 func TestLifeWithAFlushOnTheOtherPrimary(t *testing.T) {
 	if l := LiveCluster(Options{Seed: 95310641, Skewed: true}); l.Fail != nil {
@@ -354,7 +354,7 @@ func TestLifeWithAWithdrawnGenerationThatIsConfirmed(t *testing.T) {
 }
 
 // A begins a generation and is demoted. The client C has followed into that generation, but its vote on the demotion
-// overtakes the standing that says so. A has the only good disk, and has to go on following C.
+// overtakes the status report that says so. A has the only good disk, and has to go on following C.
 func TestDemotedPrimaryIsAheadOfItsPartnersStanding(t *testing.T) {
 	for name, quorum := range map[string]setup{"record": suspending, "no record": func(*stage) {}} {
 		t.Run(name, func(t *testing.T) {

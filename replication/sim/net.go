@@ -83,7 +83,7 @@ type stream struct {
 	last     int64    // This is the arrival time of the newest message. No later one arrives earlier.
 	blocked  bool     // The receiving core cannot take more packets for now.
 	coming   bool     // An event is scheduled that delivers the first message in wire.
-	life     int      // This is the sender's Node.life when TCP began to accept a message.
+	life     int      // This is the sender's Node.run when TCP began to accept a message.
 
 	// The methods taken and arrived are stored here, because each new method value would be allocated.
 	onTaken, onArrival func()

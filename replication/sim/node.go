@@ -28,7 +28,7 @@ type Node struct {
 	Core   *replication.Core  // Core is nil while the node is dead.
 	config replication.Config // What Core was made with.
 	net    replication.NetConf
-	life   int   // life grows with each death, so that events scheduled before the death can be ignored.
+	life   int   // run grows with each death, so that events scheduled before the death can be ignored.
 	left   int64 // left is when the node last lost its connection to the other node of a pair.
 	vols   []*Volume
 	peers  []*peer
@@ -73,7 +73,7 @@ type Node struct {
 	shell *Rand
 
 	lacksVolume bool // A volume has been removed from the running core, and is going to be made anew.
-	wasSetBack  bool // The node's disks have been set back to older images.
+	wasSetBack  bool // The node's disks have been rolled back to older images.
 
 	keptCaches map[uint16]bool // The cache notes of this boot, by volume.
 	resumed    bool            // The applications are those of the previous engine.

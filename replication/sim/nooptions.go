@@ -10,12 +10,12 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file has the lives of those who set no option and never type --force. Their operator knows nothing of the
+// This file has the runs of those who set no option and never type --force. Their operator knows nothing of the
 // cluster's state, and tries to promote any node at any time.
 //
-// Two of three such lives are those of a pair. Their disks do not fail, and no daemon is replaced.
+// Two of three such runs are those of a pair. Their disks do not fail, and no daemon is replaced.
 
-// carelessLife is such a life. All its writes have FUA, so the oracle demands each answered write from every later read.
+// carelessLife is such a run. All its writes have FUA, so the oracle demands each answered write from every later read.
 type carelessLife struct {
 	*Cluster
 	dice *Rand
@@ -47,7 +47,7 @@ var carelessTroubles = []struct {
 	{"attach", func(s *carelessLife, _ *Node) { s.attachAll() }},
 }
 
-// LiveWithoutOptions simulates a random life with the default options. Two of three lives are those of a pair. The others
+// LiveWithoutOptions simulates a random run with the default options. Two of three runs are those of a pair. The others
 // have three or four nodes: with a record, with peers that keep none, or in a chain.
 func LiveWithoutOptions(o Options) (l Life) {
 	s := newCarelessLife(o.Seed)

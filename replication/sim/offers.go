@@ -10,8 +10,8 @@ import (
 // This file follows the copies that the target of a resync offers for blocks which its source cannot read.
 //
 // A source without a sure checksum accepts a copy that may differ from its own by a write which was never answered. Its own
-// block stays unreadable until it is mended. The simulator also ends bad sectors without a mend, so it gives the source the
-// accepted data at once. The oracle still judges those.
+// block stays unreadable until it is repaired. The simulator also ends bad sectors without a repair, so it gives the source the
+// accepted data at once. The oracle still checks those.
 
 // idOfUnchangedOffer is the block id of an offer that needs no checksum of the source.
 const idOfUnchangedOffer = wire.IDSyncer - 7

@@ -9,7 +9,7 @@ import (
 
 // These tests are of rule 37: a vote that is older than its disk.
 
-// The vote of A is set back to a time when A was the only voter. B has become Primary since, and A starts while it is
+// The vote of A is rolled back to a time when A was the only voter. B has become Primary since, and A starts while it is
 // cut off. Its disk shows that it has lived on, by its generation or by having met B again.
 func TestRecord_OldVoteGivesNoSecondWriter(t *testing.T) {
 	bDies := func(s *stage) {

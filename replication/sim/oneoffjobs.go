@@ -7,7 +7,7 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file has the errands: operator actions that happen only in aimed lives, in addition to the usual troubles.
+// This file has the one-off jobs, which are operator actions that happen only in aimed runs, in addition to the usual troubles.
 
 // errands are commands and changes of options that must do no harm at any moment.
 var errands = []trouble{
@@ -37,10 +37,10 @@ var errands = []trouble{
 	{"promotion undone", (*saga).undoPromotion},
 	{"activity log reshaped", (*saga).reshapeLog},
 	{"record renewed", (*saga).renewRecord},
-	{"many switch-overs", (*saga).switchOverOften}, // A calm life leaves out this last one.
+	{"many switch-overs", (*saga).switchOverOften}, // A calm run leaves out this last one.
 }
 
-// chooseErrands gives an aimed life about a third of the errands.
+// chooseErrands gives an aimed run about a third of the one-off jobs.
 func (s *saga) chooseErrands() {
 	choice := errands
 	if s.aim.calm {
@@ -53,7 +53,7 @@ func (s *saga) chooseErrands() {
 	}
 }
 
-// errand returns the errand that takes the place of the next trouble, or nil.
+// errand returns the one-off job that takes the place of the next trouble, or nil.
 func (a *aim) errand() *trouble {
 	if a == nil || len(a.errands) == 0 || !a.dice.Chance(0.25) {
 		return nil
@@ -80,7 +80,7 @@ func (s *saga) undoPromotion(n *Node) {
 }
 
 // switchOverOften promotes and demotes nodes until more generations have been begun than the meta data remember.
-// It does so once in a life.
+// It does so once in a run.
 func (s *saga) switchOverOften(*Node) {
 	if !s.promised || s.aim.hasFilledHistory || len(s.inUse()) > 1 {
 		return
@@ -94,7 +94,7 @@ func (s *saga) switchOverOften(*Node) {
 	}
 }
 
-// setsDisksBack reports whether the life's mix includes the trouble "disk set back".
+// setsDisksBack reports whether the run's mix includes the trouble "disk set back".
 func (s *saga) setsDisksBack() bool {
 	return slices.ContainsFunc(s.mix.troubles, func(i int) bool { return troubles[i].name == "disk set back" })
 }
@@ -116,7 +116,7 @@ func (s *saga) changeResyncOptions(n *Node) {
 }
 
 // changeDiskOptions changes the size of the activity log and the balancing of reads. It may also switch the log off,
-// unless the life sets disks back to older images. Without a log, the nodes cannot always detect such a disk.
+// unless the run sets disks back to older images. Without a log, the nodes cannot always detect such a disk.
 func (s *saga) changeDiskOptions(n *Node) {
 	conf := s.Conf.Disk
 	conf.ALExtents, conf.ReadBalancing = []uint32{7, 67, 1237}[s.dice.Intn(3)], uint8(s.dice.Intn(6))
@@ -124,7 +124,7 @@ func (s *saga) changeDiskOptions(n *Node) {
 	n.Command(replication.Command{Kind: replication.CmdDiskOpts, Vol: s.dice.Intn(len(n.vols)), Disk: &conf})
 }
 
-// mayGiveUp reports whether the data of a node may be destroyed. In an aimed life with a record that may also be
+// mayGiveUp reports whether the data of a node may be destroyed. In an aimed run with a record that may also be
 // done while other nodes are away or behind, if the only Primary has all answered writes on its own disks.
 func (s *saga) mayGiveUp(n *Node) bool {
 	if s.spare(n) {
@@ -138,13 +138,13 @@ func (s *saga) mayGiveUp(n *Node) bool {
 	return !slices.ContainsFunc(all[0].vols, lacksData)
 }
 
-// mayMigrateTo reports whether the applications of the only Primary may move to a node. In an aimed life with a record
+// mayMigrateTo reports whether the applications of the only Primary may move to a node. In an aimed run with a record
 // other nodes may be away or behind.
 func (s *saga) mayMigrateTo(to, from *Node) bool {
 	return s.spare(to) || s.mayGiveUp(to) && !to.lacksVolume && !s.resuming[to] && !s.linkOf(from, to).dead() && from.replicates(to) && to.replicates(from)
 }
 
-// invalidation returns a command that invalidates the disk of n, and the node on which it is to be given. An aimed life
+// invalidation returns a command that invalidates the disk of n, and the node on which it is to be given. An aimed run
 // may name the source, give the command on the source, and keep the bitmap.
 func (s *saga) invalidation(n *Node) (*Node, replication.Command) {
 	if s.aim != nil {

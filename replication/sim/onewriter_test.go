@@ -124,7 +124,7 @@ func TestExcuseEndsWhereAThirdNodeCouldRaiseTheDisk(t *testing.T) {
 	})
 }
 
-// An excused node comes back and is UpToDate at once. The Primary does not excuse it after a power loss.
+// An excluded node comes back and is UpToDate at once. The Primary does not exclude it after a power loss.
 func TestExcuseIsWithdrawnBeforeTheNodeReturns(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.primary(nA)
@@ -142,7 +142,7 @@ func TestExcuseIsWithdrawnBeforeTheNodeReturns(t *testing.T) {
 	}, majority)
 }
 
-// An excused node has made the connection, and its commit does not reach the Primary.
+// An excluded node has made the connection, and its commit does not reach the Primary.
 func TestExcuseEndsWithAYesToAConnection(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.primary(nC)
@@ -155,7 +155,7 @@ func TestExcuseEndsWithAYesToAConnection(t *testing.T) {
 }
 
 // A node whose disk hangs can't store that it is Outdated. The disconnect is refused, and changes nothing. The
-// time-outs are chosen, or the Primary would drop that node.
+// timeouts are chosen, or the Primary would drop that node.
 func TestLeavingWithADiskThatHangs(t *testing.T) {
 	for _, ends := range [][2]int{{nA, nB}, {nB, nA}} {
 		play(t, 3, func(s *stage) {
@@ -173,7 +173,7 @@ func TestLeavingWithADiskThatHangs(t *testing.T) {
 	}
 }
 
-// An excused node agrees to the promotion of another one, which then fails. That raises no disk.
+// An excluded node agrees to the promotion of another one, which then fails. That raises no disk.
 func TestFailedPromotionRaisesNoDisk(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.primary(nA)
@@ -187,7 +187,7 @@ func TestFailedPromotionRaisesNoDisk(t *testing.T) {
 }
 
 // A client was cut off as Primary, and waits for its servers. They come back as nodes that its successor
-// has excused, before that successor has written anything.
+// has excluded, before that successor has written anything.
 func TestOldClientRaisesNoExcusedDisk(t *testing.T) {
 	play(t, 4, func(s *stage) {
 		s.primary(nD)

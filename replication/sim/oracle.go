@@ -419,7 +419,7 @@ func (o *Oracle) alone(vol uint16, node uint8, since uint64, other []uint64) (un
 	return 0, nil
 }
 
-// checkRead fails the life unless a read has returned a value that the sector may have held at some time during the
+// checkRead fails the run unless a read has returned a value that the sector may have held at some time during the
 // read.
 func (o *Oracle) checkRead(w *World, op *operation, s unit.Sector, got uint64) {
 	if !o.mayRead(op, s, got) {
@@ -451,7 +451,7 @@ func (o *Oracle) missingSector(op *operation, data []uint64) (s unit.Sector, isM
 	return 0, false
 }
 
-// check fails the life if data, the content of a disk that should be up to date, lacks an acknowledged write.
+// check fails the run if data, the content of a disk that should be up to date, lacks an acknowledged write.
 func (o *Oracle) check(w *World, vol uint16, data []uint64, who string) {
 	if s, l, ok := o.lost(vol, data); !ok {
 		w.failf("%s: volume %d sector %d holds %x: an acknowledged write was lost: %s", who, vol, s, data[s], printVersions(l))

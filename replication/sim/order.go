@@ -9,7 +9,7 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file judges the order in which writes reach a Secondary's disk.
+// This file checks the order in which writes reach a Secondary's disk.
 //
 // An application that was told that a write is stable may write something that depends on it, as a file system does
 // behind its journal. A Secondary may lag behind, but a power cut must never leave it with the second write and without
@@ -26,7 +26,7 @@ type writeOrder struct {
 type placeInOrder struct {
 	begun, answered uint64
 	promised        uint64    // When the application was told that the write is stable.
-	foundOn         nodes.Set // The disks that have been judged for this write.
+	foundOn         nodes.Set // The disks that have been checked for this write.
 	isExempt        bool
 }
 
@@ -44,7 +44,7 @@ func (o *writeOrder) begin(op *operation) {
 	}
 }
 
-// forgetOld keeps only writes that are under way. One that overlaps a forgotten write may lose against it, and is not judged.
+// forgetOld keeps only writes that are under way. One that overlaps a forgotten write may lose against it, and is not checked.
 func (o *writeOrder) forgetOld() {
 	isOld := func(x *operation) bool { return x.Done || x.order.begun+16*writesOrdered < o.clock }
 	for _, kept := range o.writes {
@@ -79,7 +79,7 @@ func (w *World) noDiskCaches() bool {
 	})
 }
 
-// checkOrder is called when the volume's disk is given a write. Writes are not judged if a state has changed since the
+// checkOrder is called when the volume's disk is given a write. Writes are not checked if a state has changed since the
 // first of the two began.
 func (v *Volume) checkOrder(at unit.Sector, value uint64) {
 	w, n := v.n.w, v.n

@@ -121,7 +121,7 @@ func TestRegressions(t *testing.T) {
 	}
 }
 
-// Full lives that found something, shrunk: what is left of them.
+// Full runs that found something, shrunk: what is left of them.
 var fullRegressions = []struct {
 	o    Options
 	what string
@@ -258,7 +258,7 @@ func allBut(n int, but ...int) (list []int) {
 	return list
 }
 
-// Bold lives that found something.
+// Bold runs that found something.
 var boldRegressions = []struct {
 	o    Options
 	what string
@@ -324,7 +324,7 @@ func TestBoldRegressions(t *testing.T) {
 	}
 }
 
-// These lives have found something too. Their disks may lose their caches.
+// These runs have found something too. Their disks may lose their caches.
 //
 //urbd:long
 func TestLaterPairRegressions(t *testing.T) {
@@ -354,7 +354,7 @@ func TestLaterPairRegressions(t *testing.T) {
 func TestFullRegressions(t *testing.T) {
 	for _, r := range fullRegressions {
 		r.o.Dense = true
-		r.o.Cautious = true // these lives were found before there were bold ones
+		r.o.Cautious = true // these runs were found before there were bold ones
 		r.o.KeepsCaches = true
 		if l := Live(r.o); l.Fail != nil {
 			t.Errorf("seed %d (%s): %v", r.o.Seed, r.what, l.Fail)

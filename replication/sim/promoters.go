@@ -36,8 +36,8 @@ func (c *Cluster) runEagerPromoters(dice *Rand, promote func(*Node), done func()
 	return false
 }
 
-// healBesidePromoters ends the faults of an aimed life while the promoters keep trying. The life fails if the cluster
-// becomes whole only after the promoters have stopped. If the cluster needs an operator, repair judges that later.
+// healBesidePromoters ends the faults of an aimed run while the promoters keep trying. The run fails if the cluster
+// becomes whole only after the promoters have stopped. If the cluster needs an operator, repair checks that later.
 func (s *saga) healBesidePromoters() {
 	if s.aim == nil || s.aim.calm || !s.eager {
 		return

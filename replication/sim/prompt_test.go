@@ -9,13 +9,13 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file checks that routine work on a whole cluster never waits for a time-out. The lives demand only that a
+// This file checks that routine work on a whole cluster never waits for a timeout. The runs demand only that a
 // cluster becomes whole in the end, so they do not notice such a wait.
 //
 // The test has no power cuts, and no requests are under way on the node that it works on. With two Primaries it demotes one
 // if a resync waits for that (docs/internals/cluster.md). "-cluster.seeds 500" runs more than the usual two seeds.
 
-// promptly is longer than a lease and some retries of a transaction, and shorter than the core's time-outs.
+// promptly is longer than a lease and some retries of a transaction, and shorter than the core's timeouts.
 const promptly = 8 * Second
 
 // jitters holds up nodes, streams and votes for moments, as a busy machine does, until stop is called.
@@ -145,8 +145,8 @@ func (s *stage) becomesWholeBy(deadline int64) {
 	}
 }
 
-// awaitsDemotion reports whether two Primaries have met one of the limits that docs/internals/cluster.md states. Either bits are
-// left between good disks, or the disk of one Primary lacks data while the other Primary is a client.
+// awaitsDemotion reports whether two Primaries have met one of the limits that docs/internals/cluster.md states. Either
+// bits are left between good disks, or the disk of one Primary lacks data while the other Primary is a client.
 func (s *stage) awaitsDemotion() bool {
 	primaries := s.primaries()
 	hasClient := slices.ContainsFunc(primaries, func(n int) bool { return s.client(s.Nodes[n]) })

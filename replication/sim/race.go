@@ -8,8 +8,8 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file has lives that consist of races. In a race a few writes reach some disks long before the others, and short
-// troubles fall into that time, mostly during a resync. Other lives seldom get there: their resyncs are short, their
+// This file has runs that consist of races. In a race a few writes reach some disks long before the others, and short
+// troubles fall into that time, mostly during a resync. Other runs seldom get there: their resyncs are short, their
 // troubles last long, and later writes cover up what was lost.
 //
 // A race has up to four troubles. No disk stays slow for more than 100 seconds of a repair.
@@ -26,11 +26,11 @@ var raceTroubles = []string{
 // raceOpenings names the troubles that come before a race. Most of them lead to a resync.
 var raceOpenings = []string{"invalidate", "invalidate", "invalidate", "detach", "link lost at one end", "node killed", "disk replaced", "verify"}
 
-// equipForRaces makes resyncs slow. In half of the lives it also raises ping-timeout, so that a connection survives a
+// equipForRaces makes resyncs slow. In half of the runs it also raises ping-timeout, so that a connection survives a
 // stall of its pings.
 func (s *saga) equipForRaces(conf *PairConfig) {
 	conf.PeerDev.ResyncRate, conf.PeerDev.CPlanAhead = uint32(conf.Sectors)>>s.dice.Intn(4), 0
-	// Half of the lives have external meta data, because a write of internal meta data flushes the disk and would hide
+	// Half of the runs have external meta data, because a write of internal meta data flushes the disk and would hide
 	// a missing flush.
 	conf.Meta.External = s.dice.Chance(0.5)
 	if s.dice.Chance(0.5) {
@@ -110,7 +110,7 @@ func (s *saga) workBriefly() {
 	s.resumeAll()
 }
 
-// briefTrouble has one of the named troubles happen, and mostly mends it at once.
+// briefTrouble has one of the named troubles happen, and mostly repairs it at once.
 func (s *saga) briefTrouble(names []string) {
 	s.judgeAllDifferences()
 	s.judgeCurrentDisks()
@@ -118,7 +118,7 @@ func (s *saga) briefTrouble(names []string) {
 	s.cause(&troubles[slices.IndexFunc(troubles, func(t trouble) bool { return t.name == name })], s.anyNode())
 	s.workBriefly()
 	if s.dice.Chance(0.1) {
-		// In this time a disk without a better source resyncs from a stopgap: a peer whose data are better than its
+		// In this time a disk without a better source resyncs from a unstable source: a peer whose data are better than its
 		// own, but cannot make it UpToDate.
 		s.Run(9 * Second)
 	}

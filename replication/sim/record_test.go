@@ -150,7 +150,8 @@ func TestRecord_VotersComeBackWithoutAPrimary(t *testing.T) {
 	}, majority)
 }
 
-// The record ends for a third Primary that is forced, and beside a node that keeps no record. A new one is made when the reason has gone.
+// The record ends for a third Primary that is forced, and beside a node that keeps no record. A new one is made when
+// the reason has gone.
 func TestRecord_EndsAndBeginsAgain(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.primary(nA)

@@ -144,7 +144,7 @@ func (s *stage) twoSnapshots() (older, newer [3]images) {
 	return older, newer
 }
 
-// The record begins anew if all its disks are there, and all were set back alike.
+// The record begins anew if all its disks are there, and all were rolled back alike.
 func TestRecord_BeginsAnewWhenAllDisksWereSetBack(t *testing.T) {
 	for name, setBack := range map[string]func(n *Node, snapshot images){
 		"to snapshots":          (*Node).restore,
@@ -198,7 +198,7 @@ func TestRecord_LeftOverVoteIsDropped(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.use(nA, 0, 1)
 		leftOver := s.vol(nC).vote.data
-		for range 2 { // A vote remembers one lineage that has ended.
+		for range 2 { // A vote remembers one incarnation that has ended.
 			for _, quorum := range []int{0, replication.QuorumMajority} {
 				s.Conf.Res.Quorum.Nodes = quorum
 				for n := range s.Nodes {

@@ -10,7 +10,7 @@ import (
 // This file checks that the nodes of a pair refuse each other only for a valid reason. The simulated operator repairs
 // every reported split brain, so a false report would otherwise go unnoticed.
 
-// refused fails the life if tr shows that n refuses its peer's data without a valid reason. The transition names no
+// refused fails the run if tr shows that n refuses its peer's data without a valid reason. The transition names no
 // volume, so a reason in any volume is enough here. splitReported asks for a reason in the volume concerned.
 func (t *truths) refused(n *Node, tr *replication.Transition) {
 	split := tr.Cause == state.CauseSplitBrain
@@ -25,7 +25,7 @@ func (t *truths) refused(n *Node, tr *replication.Transition) {
 	t.w.failf("node %d refuses the other's data, though only one node was Primary: %s\n%s", n.ID, tr.Why, t.w.Dump())
 }
 
-// splitReported fails the life if n runs the handler split-brain for a volume that has no reason for it.
+// splitReported fails the run if n runs the handler split-brain for a volume that has no reason for it.
 func (t *truths) splitReported(n *Node, h replication.Handler) {
 	if t == nil || h.Name != "split-brain" {
 		return

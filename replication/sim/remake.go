@@ -5,7 +5,7 @@ import (
 )
 
 // remake sometimes has a Secondary remove a volume and create it again while the peer is connected and writes. adjust
-// does the same when the minor has changed. remake has its own random generator, so it does not alter the lives in
+// does the same when the minor has changed. remake has its own random generator, so it does not alter the runs in
 // which it does nothing.
 func (s *Story) remake() {
 	own := Rand{s.Seed ^ 0x3e3a}

@@ -7,7 +7,7 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// repair ends all faults and plays the operator. The life fails unless the nodes are in sync within 600 seconds.
+// repair ends all faults and plays the operator. The run fails unless the nodes are in sync within 600 seconds.
 func (s *Story) repair() {
 	s.tracef("repair")
 	s.Link.Heal()
@@ -203,7 +203,7 @@ func (s *Story) nudge(n *Node) {
 }
 
 // reconnect connects n to its peer. After a split brain a Secondary has to connect with --discard-my-data. n does so if
-// the peer is Primary, and may do so if the peer is a Secondary with every answered write. The life fails if an
+// the peer is Primary, and may do so if the peer is a Secondary with every answered write. The run fails if an
 // UpToDate disk of the winner lacks an answered write.
 func (s *Story) reconnect(n *Node) {
 	o := s.Other(n)

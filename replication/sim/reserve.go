@@ -6,7 +6,7 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// tinyReserve supplies the memory of the bitmaps in a life that is short of memory. A chunk covers only a few blocks,
+// tinyReserve supplies the memory of the bitmaps in a run that is short of memory. A chunk covers only a few blocks,
 // each bitmap owns one leaf, and a request for another leaf succeeds only by chance. So the bitmaps mark coarsely all
 // the time, and differently on each node.
 type tinyReserve struct {
@@ -16,7 +16,7 @@ type tinyReserve struct {
 	zeroes    bool // New disks are attached with no bit set, as disks with a large bitmap are.
 }
 
-// stintBitmaps gives a quarter of the lives a tiny reserve.
+// stintBitmaps gives a quarter of the runs a tiny reserve.
 func (w *World) stintBitmaps(seed uint64) {
 	dice := Rand{seed ^ 0x1eaf}
 	if dice.Chance(0.25) {

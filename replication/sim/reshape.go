@@ -10,8 +10,8 @@ import (
 	"github.com/urbd/urbd/replication/md"
 )
 
-// This file has the errands that change the disks, nodes, volumes and quorum of a running cluster. Under a record most
-// errands do not wait for the cluster to become whole, so the next trouble may hit a change that is still in progress.
+// This file has the one-off jobs that change the disks, nodes, volumes and quorum of a running cluster. Under a record most
+// one-off jobs do not wait for the cluster to become whole, so the next trouble may hit a change that is still in progress.
 
 // toggleDisk makes a client of a node that has a disk, or gives a client a disk. At least two disks stay.
 func (s *saga) toggleDisk(n *Node) {
@@ -150,7 +150,7 @@ func (s *saga) addVolume(v *Volume) {
 }
 
 // renewRecord switches quorum off in a whole cluster, which ends the record, and then on again. The next troubles
-// happen while the new record is being made. The life is judged by DRBD's promise until the next repair.
+// happen while the new record is being made. The run is checked by DRBD's promise until the next repair.
 func (s *saga) renewRecord(n *Node) {
 	if !s.promised || !s.spare(n) || s.Conf.Net.TwoPrimaries || s.lostVote.node != nil || len(s.inUse()) > 1 {
 		return

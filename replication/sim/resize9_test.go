@@ -9,7 +9,7 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// halfUsed lives a story in clusters that are in sync and use half of their disks, whose other
+// halfUsed runs a story in clusters that are in sync and use half of their disks, whose other
 // halves differ. The first node is Primary.
 func halfUsed(t *testing.T, nodes int, story func(c *Cluster, whole unit.Sector)) {
 	for seed := uint64(1); seed <= max(*clusterSeeds, 5); seed++ {

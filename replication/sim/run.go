@@ -11,27 +11,27 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// Options select the life to simulate. A life is one run from one seed. It consists of chapters, each of which ends
-// with a repair. A chapter consists of steps, called looks, at which a fault or a command may happen.
+// Options select the run to simulate. A run is one simulation from one seed. It consists of chapters, each of which ends
+// with a repair. A chapter consists of steps, at which a fault or a command may happen.
 type Options struct {
 	Seed     uint64
-	Chapters int    // The number of chapters. 0 means a full life: all faults, at least FullTime and FullIOs.
-	Looks    int    // A full life ends after this many looks. 0 means no limit.
-	Mute     []int  // Nothing happens at these looks of a full life.
+	Chapters int    // The number of chapters. 0 means a full run: all faults, at least FullTime and FullIOs.
+	Looks    int    // A full run ends after this many steps. 0 means no limit.
+	Mute     []int  // Nothing happens at these steps of a full run.
 	Level    uint32 // The protocol level that the nodes speak. 0 means 101.
-	Cautious bool   // A pair's full life is never bold, whatever its seed (see venture.go).
-	Dense    bool   // The life has no thin disks, tiny bitmap reserve or growing log. Older regressions need that.
+	Cautious bool   // A pair's full run is never bold, whatever its seed (see venture.go).
+	Dense    bool   // The run has no thin disks, tiny bitmap reserve or growing log. Older regressions need that.
 
-	// In a pair's life with KeepsCaches, a flush that fails does not lose the cache. Older regressions need that.
+	// In a pair's run with KeepsCaches, a flush that fails does not lose the cache. Older regressions need that.
 	KeepsCaches bool
 
-	// In a cluster's life with OnlyFullDisks, a disk fails only for want of space, and only while another one has
+	// In a cluster's run with OnlyFullDisks, a disk fails only for want of space, and only while another one has
 	// its data. Older regressions need that.
 	OnlyFullDisks bool
 
-	// A cluster's life with Skewed draws its troubles from a mix of its own, and not evenly.
+	// A cluster's run with Skewed draws its troubles from a mix of its own, and not evenly.
 	Skewed bool
-	// A cluster's life with Aimed has most of its troubles at moments in which states change, and bolder operators.
+	// A cluster's run with Aimed has most of its troubles at moments in which states change, and bolder operators.
 	Aimed bool
 
 	// V08 gives a cluster two disks with v08 meta data. All its other nodes are clients.
@@ -53,20 +53,21 @@ type Options struct {
 
 	// Sick gives a cluster with a record only faults that stay, and asks the healthy nodes for progress meanwhile.
 	Sick bool
-	// Rot gives a cluster's disks bad sectors and silent rot, and has scrubs meet all other troubles.
+	// Rot gives a cluster's disks bad sectors and silent corruption, and has scrubs meet all other troubles.
 	Rot bool
-	// Checksums has most disks keep checksums, and lets every read meet rot. A cluster's life then has all of Rot too.
+	// Checksums has most disks keep checksums, and lets every read meet corruption. A cluster's run then has all of
+	// Corruption too.
 	Checksums bool
 	// Lossy has the network lose segments, so that any packet may hold up its stream for a fifth of a second.
 	Lossy bool
-	// An aimed life with calm has no promoters after its faults, and never fills the history of generations. Older
+	// An aimed run with calm has no promoters after its faults, and never fills the history of generations. Older
 	// regressions need that.
 	calm bool
 
 	Log func(string) // If Log is set, it is called with every line of the trace.
 }
 
-// A full life lasts at least FullTime simulated nanoseconds, and has at least FullIOs requests.
+// A full run lasts at least FullTime simulated nanoseconds, and has at least FullIOs requests.
 const (
 	FullTime = 600 * Second
 	FullIOs  = 2000
@@ -74,7 +75,7 @@ const (
 
 func (o *Options) full() bool { return o.Chapters == 0 }
 
-// Life is the result of a simulated life.
+// Life is the result of a simulated run.
 type Life struct {
 	Cover Coverage
 	Fail  *Failure // Fail is nil if all checks passed.
@@ -82,16 +83,16 @@ type Life struct {
 	Time  int64 // The simulated duration, in ns.
 	IOs   int
 
-	Digest uint64 // A checksum of the cores' effects. Repeating a life gives the same checksum.
+	Digest uint64 // A checksum of the cores' effects. Repeating a run gives the same checksum.
 }
 
-// Story is a random life of a pair: what operators, applications, disks and
+// Story is a random run of a pair: what operators, applications, disks and
 // the network do is drawn from the seed.
 type Story struct {
 	*Pair
 	Options
 	dice   *Rand        // The generator that chooses what happens next.
-	look   int          // The number of looks so far (see Options).
+	look   int          // The number of steps so far (see Options).
 	muted  map[int]bool // The looks at which nothing happens.
 	seen   *replication.Seen
 	load   float64 // The probability that applications submit a request when they have the chance.
@@ -99,18 +100,18 @@ type Story struct {
 	errors bool    // Disks may fail.
 	late   bool    // Disks may open late (see late.go).
 
-	bold          bool // The life has the riskier commands and faults of venture.go.
+	bold          bool // The run has the riskier commands and faults of venture.go.
 	fencingBroken bool // The fence-peer handlers fail.
 }
 
-// Simulate runs a pair's life from a seed, with the given number of chapters. After each chapter the pair is repaired,
+// Simulate simulates a pair's run from a seed, with the given number of chapters. After each chapter the pair is repaired,
 // and its disks have to become equal. Simulate returns the coverage and the failure, which is nil if all checks passed.
 func Simulate(seed uint64, chapters int, log func(string)) (Coverage, *Failure) {
 	l := Live(Options{Seed: seed, Chapters: chapters, Log: log})
 	return l.Cover, l.Fail
 }
 
-// Live simulates the life of a pair that o selects, and returns the result.
+// Live simulates the run of a pair that o selects, and returns the result.
 func Live(o Options) (l Life) {
 	s := newStory(o)
 	if o.Checksums {
@@ -217,7 +218,7 @@ func newStory(o Options) *Story {
 	if o.full() {
 		conf.more(&Rand{seed ^ 0xfa17})
 		conf.twoPrimaries(&Rand{seed ^ 0x2b7})
-		late = conf.lateDisks(&Rand{seed ^ 0x17f41}) // This constant leaves the lives in pair_test.go unchanged.
+		late = conf.lateDisks(&Rand{seed ^ 0x17f41}) // This constant leaves the runs in pair_test.go unchanged.
 	}
 	s := &Story{Pair: NewPair(seed, conf), Options: o, seen: conf.Seen, late: late, bold: o.full() && !o.Cautious && isBold(seed)}
 	if conf.Net.TwoPrimaries || late {

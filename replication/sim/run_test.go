@@ -2,7 +2,7 @@ package sim
 
 import "testing"
 
-// How many lives can be lived decides how rare a defect can be found.
+// How many runs can be lived decides how rare a defect can be found.
 func BenchmarkLife(b *testing.B) {
 	for name, live := range map[string]func(Options) Life{"pair": Live, "cluster": LiveCluster} {
 		b.Run(name, func(b *testing.B) {
@@ -55,7 +55,7 @@ func TestClusterRegressions(t *testing.T) {
 	}
 }
 
-// These lives have all kinds of disk errors.
+// These runs have all kinds of disk errors.
 func TestLatestClusterRegressions(t *testing.T) {
 	for seed, what := range map[uint64]string{
 		88116479: "the simulator's: one of two voters lost its vote, which the promise does not allow for",
@@ -68,7 +68,7 @@ func TestLatestClusterRegressions(t *testing.T) {
 	}
 }
 
-// These lives have found something too, and may have thin disks.
+// These runs have found something too, and may have thin disks.
 //
 //urbd:long
 func TestLaterClusterRegressions(t *testing.T) {

@@ -160,7 +160,7 @@ func TestScenario_quorum_isolate_primary(t *testing.T) {
 		s.ends(op, errIO)
 		s.expect(s.vol(nA).gen() == gen, "a generation was begun without quorum")
 		s.secondary(nA)
-	}, majority, chosenTimeouts) // With default time-outs a peer may be silent for 1.5 s.
+	}, majority, chosenTimeouts) // With default timeouts a peer may be silent for 1.5 s.
 }
 
 func TestScenario_quorum_lost_uuid(t *testing.T) {

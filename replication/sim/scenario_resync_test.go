@@ -239,7 +239,8 @@ func TestScenario_resync_chain_close(t *testing.T) {
 	})
 }
 
-// One block has data, and only one answer carries any: beside a kernel, and between two of urbd that look for holes as the daemon does.
+// One block has data, and only one answer carries any: beside a kernel, and between two of urbd that look for holes as
+// the daemon does.
 func TestScenario_resync_discard(t *testing.T) {
 	lookingForHoles := func(s *stage) {
 		s.prepare = func() { s.vol(nA).Limits.Thin, s.vol(nB).Limits.Thin = true, true }

@@ -37,7 +37,7 @@ func (s *Story) allRepl(r state.Repl) bool {
 	return true
 }
 
-// trouble plays one chapter of a life, which is a few dozen steps called looks. At each look the applications make
+// trouble plays one chapter of a run, which is a few dozen steps. At each step the applications make
 // requests, and a fault or a command may happen.
 func (s *Story) trouble() {
 	for range 20 + s.dice.Intn(60) {
@@ -326,7 +326,7 @@ func (s *Story) swap() {
 	r := p.Command(replication.Command{Kind: replication.CmdSecondary})
 	r.then = append(r.then, func(r *Pending) {
 		// The demoted node will be Primary again if its applications wait for a new engine (see resume), or if it has
-		// been given a promotion meanwhile. Only lives with an oracle for each node can judge a second Primary beside
+		// been given a promotion meanwhile. Only runs with an oracle for each node can check a second Primary beside
 		// that node.
 		if r.OK() && s.InSync() && (p.exposed == nil && !p.rising() || s.truths != nil) {
 			s.Other(p).Command(replication.Command{Kind: replication.CmdPrimary})

@@ -45,7 +45,7 @@ func valuesOf(data []byte) (values []uint64) {
 	return values
 }
 
-// lookBuffers are zero but for the values of their sectors. They save lives with scrubs a tenth of their time.
+// lookBuffers are zero but for the values of their sectors. They save runs with scrubs a tenth of their time.
 var lookBuffers = sync.Pool{New: func() any { return new([maxBulk]byte) }}
 
 func sumOfLook(values []uint64) []byte {
@@ -90,7 +90,7 @@ func (v *Volume) withCopies(work func(context.Context, mend.Volume)) *job {
 	return j
 }
 
-// endJobs frees the coroutines of a life.
+// endJobs frees the coroutines of a run.
 func (w *World) endJobs() {
 	for _, stop := range w.jobs {
 		stop()
@@ -142,7 +142,7 @@ var outcomeNames = [...]string{"seen", "replaced", "changed", "dropped", "no goo
 // leastCopies is how many disks have to agree before one of them learns a checksum.
 const leastCopies = 2
 
-// scrub compares a range, and mends each block as policy says.
+// scrub compares a range, and repairs each block as policy says.
 func (v *Volume) scrub(r mend.Range, policy func(mend.Block) mend.Policy) *job {
 	return v.withCopies(func(ctx context.Context, copies mend.Volume) {
 		report, err := copies.Learn(ctx, r, leastCopies)
@@ -161,13 +161,13 @@ func byEvidence(mend.Block) mend.Policy {
 
 func onlyUnreadable(mend.Block) mend.Policy { return mend.Policy{} }
 
-// mostMends is how many bad sectors of a volume a node mends at once.
+// mostMends is how many bad sectors of a volume a node repairs at once.
 const mostMends = 24
 
-// mendBadSectors has a Primary mend what the disk cannot read, now and again later, as the daemons do by their notes.
+// mendBadSectors has a Primary repair what the disk cannot read, now and again later, as the daemons do by their notes.
 func (v *Volume) mendBadSectors() {
 	n, life := v.n, v.n.life
-	if v.mendsInLife == life+1 && n.w.sumDice == nil { // Only lives with checksums count on a prompt mend.
+	if v.mendsInLife == life+1 && n.w.sumDice == nil { // Only runs with checksums count on a prompt repair.
 		return
 	}
 	v.mendsInLife = life + 1

@@ -32,7 +32,7 @@ func (n *Node) restore(all images) {
 	}
 }
 
-// checkVoteKept fails the life if a node is about to replace a sound vote of the present record with a new one, although
+// checkVoteKept fails the run if a node is about to replace a sound vote of the present record with a new one, although
 // nothing was ever restored there (rule 42).
 func (v *Volume) checkVoteKept(next []byte) {
 	was, _ := record.DecodeVote(v.vote.data)
@@ -42,7 +42,7 @@ func (v *Volume) checkVoteKept(next []byte) {
 	}
 }
 
-// checkSetBack fails the life if a node reports that its disk was set back, although no image was ever restored there.
+// checkSetBack fails the run if a node reports that its disk was rolled back, although no image was ever restored there.
 func (n *Node) checkSetBack(t *replication.Transition) {
 	if t.Kind == replication.StSetBack && !n.wasSetBack {
 		n.w.failf("node %d says that its disk was set back, but it never was", n.ID)
@@ -50,7 +50,7 @@ func (n *Node) checkSetBack(t *replication.Transition) {
 }
 
 // setBack copies the disks of a node, which is down or is running, lets the node go on, and later restores the copy.
-// Nodes that take each other for kernels are spared, because they compare no tallies and could not notice it.
+// Nodes that take each other for kernels are spared, because they compare no sequence numbers and could not notice it.
 func (s *saga) setBack(n *Node) {
 	if s.areKernels() || !s.spare(n) || slices.Contains(s.inUse(), n) || s.client(n) {
 		return
@@ -83,7 +83,7 @@ func (s *saga) setBack(n *Node) {
 	}
 	s.Cover["image restored"]++
 	defer func(was bool) { s.comparesDisks = was }(s.comparesDisks)
-	// No bits mark the blocks that the image lacks until the nodes detect that the disk was set back.
+	// No bits mark the blocks that the image lacks until the nodes detect that the disk was rolled back.
 	s.comparesDisks = false
 	n.restore(old)
 	s.Restart(n)

@@ -11,7 +11,7 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// These tests are about disks that are set back to older images (rule 35).
+// These tests are about disks that are rolled back to older images (rule 35).
 
 // otherExtent is a block outside the extent of block 0.
 const otherExtent = 4 << 20 / unit.BlockSize
@@ -45,7 +45,7 @@ func (s *stage) crashAndRestore(n int, old images) {
 	s.Nodes[n].restore(old)
 }
 
-// setBacks returns how often a node has found that its disk was set back.
+// setBacks returns how often a node has found that its disk was rolled back.
 func (s *stage) setBacks() int {
 	return s.Cover[s.names.transition(&replication.Transition{Kind: replication.StSetBack})]
 }
@@ -101,7 +101,7 @@ func TestImageBetweenTwoPrimaries(t *testing.T) {
 	}
 }
 
-// A crashed Primary is the source of the resync that follows. One that was set back must not be.
+// A crashed Primary is the source of the resync that follows. One that was rolled back must not be.
 func TestImageOfAPrimary(t *testing.T) {
 	playEverywhere(t, nA, func(s *stage) {
 		s.crashAndRestore(nA, s.outdatedImage(nA))
@@ -125,7 +125,7 @@ func TestImageIsAttachedWhileConnected(t *testing.T) {
 	}
 }
 
-// The attach makes the activity log anew. The tally has to last through that.
+// The attach initialises the activity log. The sequence number has to survive that.
 func TestImageIsAttachedTwiceBeforeItMeetsAPeer(t *testing.T) {
 	playEverywhere(t, nB, func(s *stage) {
 		s.crashAndRestore(nB, s.outdatedImage(nB))
@@ -139,7 +139,7 @@ func TestImageIsAttachedTwiceBeforeItMeetsAPeer(t *testing.T) {
 	})
 }
 
-// A node that was away still remembers the tally of before. It must not spoil the disk after its repair.
+// A node that was away still remembers the earlier sequence number. It must not spoil the disk after its repair.
 func TestImageIsFoundOutOnlyOnce(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		old := s.outdatedImage(nB)
@@ -252,7 +252,7 @@ func TestCrashIsNotTakenForAnImage(t *testing.T) {
 	})
 }
 
-// A lower tally after a power cut would make a good disk Inconsistent.
+// A lower sequence number after a power cut would make a good disk Inconsistent.
 func TestTallyOutlastsPowerCutsDuringAnAttach(t *testing.T) {
 	for name, beforehand := range map[string]func(*stage){"after a crash": func(*stage) {}, "after a demotion": func(s *stage) { s.secondary(nA) }} {
 		t.Run(name, func(t *testing.T) {

@@ -2,7 +2,7 @@ package sim
 
 import "github.com/urbd/urbd/replication"
 
-// This file answers the questions that a core asks its daemon. Only the cores of aimed lives ask them.
+// This file answers the questions that a core asks its daemon. Only the cores of aimed runs ask them.
 
 // askShell starts all cores anew, so that they ask about openers and about the size of their disks as those of a
 // daemon do. It has to be called before they are configured.
@@ -18,9 +18,9 @@ func (s *saga) askShell(seed uint64) {
 func (n *Node) answerQuestions(fx *replication.Effects) {
 	for _, k := range fx.Knock {
 		if k.Parting {
-			continue // No life promotes by an open. A story that does gives the answer itself.
+			continue // No run promotes by an open. A story that does gives the answer itself.
 		}
-		if !k.Promotion { // The core cannot serve a request on a Secondary, and no life promotes a node for that.
+		if !k.Promotion { // The core cannot serve a request on a Secondary, and no run promotes a node for that.
 			n.w.after(0, func() { n.Command(replication.Command{Kind: replication.CmdAdmit, Vol: k.Vol, Refused: &k}) })
 			continue
 		}

@@ -5,11 +5,11 @@ import (
 	"strings"
 )
 
-// Shrink looks for a shorter life that fails in the same way as the full life of o. It leaves out looks, which are the
-// steps of a life, in ever smaller chunks for as long as the failure stays of the same kind. It returns the options of
-// the shortest life that it found, in which Looks and Mute say which looks are left, and that life's failure. The
-// failure is nil if the life of o passes. If tell is not nil, it is called after each reduction with the number of
-// looks left.
+// Shrink looks for a shorter run that fails in the same way as the full run of o. It leaves out looks, which are the
+// steps of a run, in ever smaller chunks for as long as the failure stays of the same kind. It returns the options of
+// the shortest run that it found, in which Steps and Mute say which steps are left, and that run's failure. The
+// failure is nil if the run of o passes. If tell is not nil, it is called after each reduction with the number of
+// steps left.
 func Shrink(o Options, tell func(left int)) (Options, *Failure) {
 	l := Live(o)
 	if l.Fail == nil || !o.full() {
@@ -39,7 +39,7 @@ func Shrink(o Options, tell func(left int)) (Options, *Failure) {
 			}
 		}
 		if chunk == 1 && progress {
-			continue // Another pass may be able to leave out more looks.
+			continue // Another pass may be able to leave out more steps.
 		}
 		chunk /= 2
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file checks promise 5 in lives with Options.Sick. One node gets a fault that stays, and the healthy majority has
+// This file checks promise 5 in runs with Options.Sick. One node gets a fault that stays, and the healthy majority has
 // to write meanwhile, also after it has lost its Primary.
 //
 // The fault lasts 40 seconds, and a write is due within seven. The Primary's own disk hangs only in scenarios, because the
@@ -85,7 +85,7 @@ func (s *saga) sickChapter() {
 }
 
 // lateErrorChapter gives one disk a bad sector that takes long to fail. Applications have to go on, and the sector has to be
-// mended. The shell of the simulator cannot give a disk up, so only a Secondary's disk blocks while it retries.
+// repaired. The shell of the simulator cannot give a disk up, so only a Secondary's disk blocks while it retries.
 func (s *saga) lateErrorChapter() {
 	const around, mendedWithin = 256, 30 * 60 * Second // A peer that was dropped often rests for minutes.
 	p, x := s.writesSoon(s.Nodes, "a whole cluster"), s.anyNode()
@@ -139,7 +139,7 @@ func (s *saga) areMajority(some []*Node) bool {
 	return disks > 0 || disks == 0 && clients > 0
 }
 
-// writesSoon fails the life unless one of the nodes has written to each volume within longestStall, and returns that
+// writesSoon fails the run unless one of the nodes has written to each volume within longestStall, and returns that
 // node. If none of them is Primary, one of them tries to be promoted again and again.
 func (s *saga) writesSoon(among []*Node, while string) *Node {
 	return s.writesWithin(longestStall, among, while)

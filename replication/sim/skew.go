@@ -1,10 +1,10 @@
 package sim
 
-// This file gives each cluster life its own mix of troubles. Some defects show only if the same rare trouble happens
+// This file gives each cluster run its own mix of troubles. Some defects show only if the same rare trouble happens
 // several times in a row, or if a common trouble is absent, and an even mix seldom does that. The method is known as
 // swarm testing.
 
-// mix says what a life draws its troubles from, and the pauses after them.
+// mix says what a run draws its troubles from, and the pauses after them.
 type mix struct {
 	troubles []int   // These are indexes of the table troubles. A frequent trouble is listed several times.
 	pauses   []int64 // The pauses are in nanoseconds.
@@ -27,7 +27,7 @@ func skewedMix(seed uint64) mix {
 	for i, t := range troubles {
 		weight := []int{0, 0, 0, 0, 1, 1, 1, 8}[dice.Intn(8)]
 		if t.name == "all repaired" {
-			weight++ // Without this trouble, a cluster would stay broken for most of its life.
+			weight++ // Without this trouble, a cluster would stay broken for most of its run.
 		}
 		for range weight {
 			m.troubles = append(m.troubles, i)

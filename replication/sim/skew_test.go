@@ -2,7 +2,7 @@ package sim
 
 import "testing"
 
-// These skewed lives have found something.
+// These skewed runs have found something.
 //
 //urbd:long
 func TestSkewedRegressions(t *testing.T) {
@@ -47,7 +47,7 @@ func TestSkewedRegressions(t *testing.T) {
 	}
 }
 
-// A skewed life lacks many of the troubles that the even life of its seed has, and passes like any other.
+// A skewed run lacks many of the troubles that the even run of its seed has, and passes like any other.
 func TestSkewedLives(t *testing.T) {
 	kinds := func(l Life) (n int) {
 		for _, trouble := range troubles {

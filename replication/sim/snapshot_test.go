@@ -185,7 +185,7 @@ func TestSnapshotJustBeforeADemotion(t *testing.T) {
 	})
 }
 
-// A node that has stored a later tally of its own disk needs no peer that remembers it.
+// A node that has stored a later sequence number of its own disk needs no peer that remembers it.
 func TestSnapshotOfADiskIsNoticedByItsNode(t *testing.T) {
 	play(t, 2, func(s *stage) {
 		old := s.snapshotInUse()
@@ -227,7 +227,7 @@ func TestSnapshotsOfAllDisksAreRestoredTogether(t *testing.T) {
 	t.Run("tie-breaker", func(t *testing.T) { play(t, 3, story, majority, clients(nC)) })
 }
 
-// Writes go on while no node can store its sightings, and nobody loses quorum.
+// Writes go on while no node can store its high-water marks, and nobody loses quorum.
 func TestSightingsHoldUpNoWrite(t *testing.T) {
 	for name, spoil := range map[string]func(*stage, *voteFile){
 		"stores fail": func(_ *stage, f *voteFile) { f.broken = true },

@@ -59,7 +59,7 @@ func twoVolumes(s *stage) { s.Conf.Volumes = 2 }
 
 func async(s *stage) { s.Conf.Net.Protocol = replication.ProtocolA }
 
-// play plays a scenario on n Secondaries that are in sync, with several seeds. Then all is mended: the
+// play plays a scenario on n Secondaries that are in sync, with several seeds. Then all is repaired: the
 // disks have to become equal and hold what was answered, without split brain.
 func play(t *testing.T, n int, story func(*stage), setups ...setup) {
 	t.Helper()
@@ -242,7 +242,7 @@ func (s *stage) cut(a int, others ...int) {
 	s.Run(Second)
 }
 
-// heal mends them, and connects what is StandAlone.
+// heal repairs them, and connects what is StandAlone.
 func (s *stage) heal(a int, others ...int) {
 	for _, b := range others {
 		s.link(a, b).Heal()

@@ -17,7 +17,7 @@ func (w *World) stall(from, to *Node, which wire.Stream, d int64) {
 	}
 }
 
-// stallSomeStream holds up a stream before half of the troubles, if the life has stalls. It prefers the data stream,
+// stallSomeStream holds up a stream before half of the troubles, if the run has stalls. It prefers the data stream,
 // because a connection does not outlast a long stall of its pings.
 func (s *saga) stallSomeStream() {
 	if !s.hasStalls || s.dice.Chance(0.5) {
@@ -48,7 +48,7 @@ func lossesOf(o Options) *losses {
 }
 
 // retransmitSometimes holds up the stream if a lossy network loses the packet that is being sent. The delay is that of
-// a fast retransmit or of TCP's shortest time-out, so the connection survives.
+// a fast retransmit or of TCP's shortest timeout, so the connection survives.
 func (s *stream) retransmitSometimes() {
 	w := s.from.l.w
 	if l := w.losses; l != nil && l.dice.Chance(l.share) {

@@ -10,7 +10,7 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// In these stories one stream of a connection is held up, so a node acts on an old standing or gets late acks.
+// In these stories one stream of a connection is held up, so a node acts on an old status report or gets late acks.
 
 func (s *stage) writesAndStalls(primary, from, to int) {
 	s.primary(primary)
@@ -65,7 +65,7 @@ func TestCandidateWithoutADiskTakesTheCurrentData(t *testing.T) {
 	}, majority, clients(nD))
 }
 
-// The old standing is the tie-breaker's. It keeps A Consistent, although A is equal to the good disk of B.
+// The old status report is the tie-breaker's. It keeps A Consistent, although A is equal to the good disk of B.
 func TestCandidateKeepsItsDiskWhileAClientIsHeldUp(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.primary(nB)
@@ -136,7 +136,7 @@ func TestLateAcksOfAnEarlierResync(t *testing.T) {
 	}
 }
 
-// The candidate was Primary before the last one, and still has a standing in which a peer follows it.
+// The candidate was Primary before the last one, and still has a status report in which a peer follows it.
 func TestCandidateDistrustsAStandingFromItsOwnTime(t *testing.T) {
 	if l := LiveCluster(Options{Seed: 71082436, Skewed: true, Stalls: true}); l.Fail != nil {
 		t.Error(l.Fail.What)
@@ -341,7 +341,7 @@ func TestWriteIsAnsweredWhileItsDiskIsAttachedAgain(t *testing.T) {
 	}, suspending, roomy, patientPings)
 }
 
-// The Primary leaves B and then C, and goes on alone. The last standing that C has of B is from before the promotion,
+// The Primary leaves B and then C, and goes on alone. The last status report that C has of B is from before the promotion,
 // and says UpToDate. Protocol A keeps the nodes from making a record, so only rule 24 protects them.
 func TestExcusedDiskDoesNotTrustAnOldStanding(t *testing.T) {
 	play(t, 3, func(s *stage) {

@@ -18,7 +18,7 @@ import (
 // the Secondary's disk becomes Outdated, and most stories would end there. So the network is slow for those too.
 //
 // Generations and resyncs are not held back. If the cores do not get to a step, the player releases what they wait for, and
-// lets up to three seconds pass. It prints each such deviation with its line. After the last step it judges the cluster as
+// lets up to three seconds pass. It prints each such deviation with its line. After the last step it checks the cluster as
 // the sweep does. It cannot play the explorer's cases that have an administrator: recordend_test.go and oldvote_test.go
 // have those situations.
 
@@ -51,7 +51,7 @@ type heldEvent struct {
 
 func nameOf(n *Node) string { return string('a' + rune(n.ID)) }
 
-// play plays the story, and then judges the cluster as the sweep does. without is a rule to take out, or 0.
+// play plays the story, and then checks the cluster as the sweep does. without is a rule to take out, or 0.
 func (s *script) play(seed uint64, without int, log func(string)) *player {
 	p := &player{scene: newScene(&layout{disks: s.disks, nodes: 3, user: s.primary}, 1), without: without,
 		candidates: map[*Node]*Pending{}, writes: map[*Node]*operation{}, oldGens: map[*Node][]uint64{}, letThrough: map[*stream]bool{}}
@@ -123,7 +123,7 @@ func (n *Node) knowsAsPrimary(o *Node) bool {
 	return slices.ContainsFunc(n.Core.Status().Conns, func(c replication.ConnStatus) bool { return c.Peer == o.ID && c.Role == state.Primary })
 }
 
-// verdict says what the simulator's judges have found.
+// verdict says what the simulator's checks have found.
 func (p *player) verdict() string {
 	if p.failure == nil {
 		return "the judges find nothing"

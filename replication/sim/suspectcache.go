@@ -15,14 +15,14 @@ import (
 // power cut.
 type trust struct {
 	isTrusted bool
-	doubtedAt uint64 // This is the oracle's clock when the disk last came into doubt.
-	hasFailed bool   // A flush has failed since the last attach, so the doubt cannot end.
+	doubtedAt uint64 // This is the oracle's clock when the disk last became suspect.
+	hasFailed bool   // A flush has failed since the last attach, so the disk stays suspect.
 }
 
 // doubt notes that the data of the disk may lack writes that were in a cache.
 func (d *Disk) doubt() { d.trust.isTrusted, d.trust.doubtedAt = false, d.w.oracle.clock }
 
-// endDoubts is called when a write succeeds. It ends the doubt of each UpToDate disk that has that write, because the
+// endDoubts is called when a write succeeds. It ends the suspicion of each UpToDate disk that has that write, because the
 // Primary has gone on with the data of such a disk.
 func (v *Volume) endDoubts(op *operation) {
 	for _, n := range v.n.w.Nodes {
@@ -35,7 +35,7 @@ func (v *Volume) endDoubts(op *operation) {
 	}
 }
 
-// inheritDoubt has the target of a resync take over the doubt of its source.
+// inheritDoubt has the target of a resync take over the suspicion of its source.
 func (n *Node) inheritDoubt(t *replication.Transition) {
 	if t.Kind != replication.StRepl || !state.Repl(t.From).IsTarget() && !state.Repl(t.To).IsTarget() {
 		return
@@ -46,7 +46,7 @@ func (n *Node) inheritDoubt(t *replication.Transition) {
 	}
 }
 
-// reliesOnDoubtedDisk reports whether a disk is in doubt that the node of v takes for UpToDate. If it has none, the same
+// reliesOnDoubtedDisk reports whether a disk is suspect that the node of v takes for UpToDate. If it has none, the same
 // step has ended the connection to that disk again, and any peer may be the one.
 func (v *Volume) reliesOnDoubtedDisk() bool {
 	isGood := func(o *Node) bool { return o == v.n && v.Disk() == state.UpToDate || o != v.n && v.countsOn(o) }

@@ -20,8 +20,8 @@ import (
 	"time"
 )
 
-// The sweep enumerates faults, where lives draw them. It plays each short story in each layout once for
-// every packet and every fault, and then judges the cluster. This file numbers the cases and runs them.
+// The sweep enumerates faults, where runs draw them. It plays each short story in each layout once for
+// every packet and every fault, and then checks the cluster. This file numbers the cases and runs them.
 
 var (
 	sweepFaults = stdflag.Int("sweep.faults", 1, "faults in each case of the sweep: 1 or 2")

@@ -15,10 +15,10 @@ import (
 // This file plays one case of the sweep: its layout, its faults, and the judgement afterwards.
 //
 // After the faults the sweep promotes whoever may be promoted, restarts all nodes, and repairs the cluster. The nodes keep
-// a record, and the checks are those of cluster lives.
+// a record, and the checks are those of cluster runs.
 //
 // After a fault in "resize --size", the sweep gives the size by hand to a node that missed it, as an operator has to. If
-// that was a shrink, it first demotes the Primary. A volume that a story adds has no record at first, so it is judged by
+// that was a shrink, it first demotes the Primary. A volume that a story adds has no record at first, so it is checked by
 // DRBD's promise. The other volume has to keep its record, one writer and fresh reads, but the operator may help with the
 // repair.
 
@@ -282,7 +282,7 @@ func (s *scene) write(n *Node) {
 
 // judge promotes whoever may be promoted: as the fault has left the cluster, and again with all nodes
 // running and all disks attached. Each Primary reads the whole volume, which the oracle checks, and the
-// Primaries write in turn, which saga.answer checks. Then all is mended, and has to become equal.
+// Primaries write in turn, which saga.answer checks. Then all is repaired, and has to become equal.
 func (s *scene) judge() {
 	s.tracef("judging")
 	s.promoteAll()

@@ -6,14 +6,14 @@ import (
 	"github.com/urbd/urbd/replication"
 )
 
-// This file has some lives resynchronise as the daemon does by default: they look for holes, and choose their
-// own speed. The other lives stand for tuned clusters, and for disks that have no holes.
+// This file has some runs resynchronise as the daemon does by default: they look for holes, and choose their
+// own speed. The other runs stand for tuned clusters, and for disks that have no holes.
 
 // oldData is what a used disk holds before its first resync. No application writes this value.
 const oldData = 0x01d0da7a01d0da7a
 
-// thinOut draws whether a life uses the daemon's default, thin resyncs, and if so prepares conf and the world. It has
-// its own random generator, so it does not alter the other lives.
+// thinOut draws whether a run uses the daemon's default, thin resyncs, and if so prepares conf and the world. It has
+// its own random generator, so it does not alter the other runs.
 func (w *World) thinOut(seed uint64, conf *PairConfig) {
 	dice := &Rand{seed ^ 0x7419}
 	if !dice.Chance(0.4) {
@@ -32,7 +32,7 @@ func (w *World) thinOut(seed uint64, conf *PairConfig) {
 	}
 }
 
-// leaveOldData fills the disks of a node that is about to get a full resync, if the life is a thin one.
+// leaveOldData fills the disks of a node that is about to get a full resync, if the run is a thin one.
 func (n *Node) leaveOldData() {
 	for _, v := range n.vols {
 		v.leaveOldData()

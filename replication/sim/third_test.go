@@ -65,7 +65,7 @@ var setbacks = map[string]func(s *stage){
 	"invalidated": func(s *stage) { s.Try(s.Nodes[nB], command{Kind: replication.CmdInvalidate}) },
 }
 
-// A third node that lacks data gets them while two Primaries write, also if it is set back again meanwhile.
+// A third node that lacks data gets them while two Primaries write, also if it is rolled back again meanwhile.
 // From the moment at which it is UpToDate it has each write that was answered.
 func TestThirdNodeBesideTwoPrimaries(t *testing.T) {
 	for kind, diskless := range sharers {

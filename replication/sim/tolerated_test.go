@@ -10,10 +10,10 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// These tests check that an excuse of the judges reaches no further than its reason. The cores make no such mistakes,
+// These tests check that each exception of the checks reaches no further than its reason. The cores make no such mistakes,
 // so the tests invent their reports or damage their disks.
 
-// objection returns what the judges say about f, or "" if they let it pass.
+// objection returns what the checks say about f, or "" if they let it pass.
 func objection(f func()) (what string) {
 	defer func() {
 		switch r := recover().(type) {
@@ -28,7 +28,7 @@ func objection(f func()) (what string) {
 	return ""
 }
 
-// wantObjection fails the story unless the judges object to f with some text.
+// wantObjection fails the story unless the checks object to f with some text.
 func (w *World) wantObjection(text string, f func()) {
 	if got := objection(f); !strings.Contains(got, text) {
 		w.failf("the judges say %q, want %q", got, text)

@@ -13,7 +13,7 @@ type trouble struct {
 	do   func(s *saga, n *Node)
 }
 
-// troubles lists the faults, commands and repairs that a cluster life draws from.
+// troubles lists the faults, commands and repairs that a cluster run draws from.
 var troubles = []trouble{
 	{"link cut", func(s *saga, n *Node) { s.linkOf(n, s.other(n)).Cut() }},
 	{"link reset", func(s *saga, n *Node) { s.linkOf(n, s.other(n)).Reset() }},
@@ -157,7 +157,7 @@ func (s *saga) handOver(n *Node) {
 	s.within(Second, func() bool { return r.Done })
 }
 
-// promote has a node try to become Primary. In a life that quorum does not guard, the operator makes sure that there is
+// promote has a node try to become Primary. In a run that quorum does not guard, the operator makes sure that there is
 // no other Primary, and that the node or one of its peers has every answered write.
 func (s *saga) promote(n *Node) {
 	if n.Core == nil || n.lacksVolume || slices.Contains(s.inUse(), n) {
@@ -229,7 +229,7 @@ func (s *saga) pauseResync(n *Node) {
 	s.forAWhile(n, replication.Command{Kind: replication.CmdPauseSync, Peer: peer}, replication.Command{Kind: replication.CmdResumeSync, Peer: peer})
 }
 
-// suspendIO suspends a node's I/O for a while. It does so only in lives without fencing, because resume-io also ends
+// suspendIO suspends a node's I/O for a while. It does so only in runs without fencing, because resume-io also ends
 // the wait for a fence-peer handler.
 func (s *saga) suspendIO(n *Node) {
 	if s.Conf.Net.Fencing == replication.FPDontCare {
@@ -260,7 +260,7 @@ func (s *saga) remakePeer(n *Node) {
 	n.Command(replication.Command{Kind: replication.CmdConnect, Peer: o.ID})
 }
 
-// repair ends all faults, and fails the life unless the cluster gets back in sync. While it is not in sync, the
+// repair ends all faults, and fails the run unless the cluster gets back in sync. While it is not in sync, the
 // operator attaches disks, connects nodes, and repeats failed resyncs, verifies and resizes. The operator also decides
 // which of two Primaries stays, and which node gives way after a split brain.
 func (s *saga) repair() {
@@ -305,7 +305,7 @@ func (s *saga) repair() {
 	s.CheckSettled()
 }
 
-// endFaults mends the links and the disks, and starts the nodes that are down.
+// endFaults repairs the links and the disks, and starts the nodes that are down.
 func (s *saga) endFaults() {
 	for _, n := range s.Nodes {
 		n.refusesResyncsUntil = 0
@@ -336,7 +336,7 @@ func isReplaced(d replication.DeviceStatus) bool { return d.Replaced }
 
 // isLeftBehind reports whether a node was one of two Primaries, and has heard that the other has gone on.
 func (s *saga) isLeftBehind(n *Node) bool {
-	// Only guarded lives keep track of partners.
+	// Only guarded runs keep track of partners.
 	wasOneOfTwo := s.partners[n] != nil || !s.guarded && s.Conf.Net.TwoPrimaries
 	return wasOneOfTwo && slices.ContainsFunc(n.Core.Status().Devices, isReplaced)
 }
@@ -387,7 +387,7 @@ func (s *saga) loses(n, o *Node) bool {
 	return forked(n, s.Nodes[winner]) && forked(n, o) && !forked(o, s.Nodes[winner])
 }
 
-// whole reports whether each disk of n is consistent and, judged by its generation, has every answered write.
+// whole reports whether each disk of n is consistent and, checked by its generation, has every answered write.
 func (s *saga) whole(n *Node) bool {
 	return !slices.ContainsFunc(n.vols, func(v *Volume) bool { return v.Disk() < state.Outdated || !s.descent.good(v) })
 }

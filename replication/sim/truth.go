@@ -7,10 +7,10 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// truths has the oracles of a life with two Primaries. While the nodes are apart each has its own oracle, because both
+// truths has the oracles of a run with two Primaries. While the nodes are apart each has its own oracle, because both
 // may go on writing. When they meet, the target of the resync adopts the oracle of its source. Writes that the target
 // answered alone are then lost. That is allowed only after a split brain: if the table of generations shows no split
-// brain, the life fails.
+// brain, the run fails.
 type truths struct {
 	w    *World
 	vols map[uint16]*schism
@@ -25,7 +25,7 @@ type schism struct {
 	through [2]bool // The node has no disk, so its applications see the other node's data.
 	decided bool    // There was a split brain, and it has been resolved.
 	ruled   [2]bool // The node has been Primary since the nodes parted.
-	lives   [2]int  // The value of Node.life when the nodes parted.
+	lives   [2]int  // The value of Node.run when the nodes parted.
 	began   [2]bool // The node has begun a generation since the nodes parted.
 
 	syncUUID [2]uint64 // This is the node's current UUID when it last left WFSyncUUID.
@@ -47,7 +47,7 @@ func newTruths(p *Pair) *truths {
 	return t
 }
 
-// truth returns the oracle that judges the applications of this volume. That is the other node's oracle if only the
+// truth returns the oracle that checks the applications of this volume. That is the other node's oracle if only the
 // other node has a disk.
 func (v *Volume) truth() *Oracle {
 	t := v.n.w.truths
@@ -335,7 +335,7 @@ func (v *Volume) underWay(f func(*operation)) {
 	}
 }
 
-// join makes the node of v adopt its peer's oracle. The life fails if the node thereby loses a write that it answered
+// join makes the node of v adopt its peer's oracle. The run fails if the node thereby loses a write that it answered
 // alone, unless decide has allowed the loss.
 func (t *truths) join(v *Volume) {
 	x, i := t.vols[v.num], v.n.ID

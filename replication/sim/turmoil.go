@@ -6,8 +6,8 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// turmoil plays one chapter of a full life, which is a few dozen steps called looks. The random choices of a look
-// depend only on the seed and on the look's number, so that Shrink can leave looks out.
+// turmoil plays one chapter of a full run, which is a few dozen steps. The random choices of a step
+// depend only on the seed and on the step's number, so that Shrink can leave steps out.
 func (s *Story) turmoil(chapter int) {
 	s.dice = s.diceOf(1<<40 + chapter)
 	for range 20 + s.dice.Intn(60) {
@@ -42,13 +42,13 @@ func (s *Story) turmoil(chapter int) {
 	s.dice = s.diceOf(1<<41 + chapter)
 }
 
-// diceOf returns the random generator of a look or a chapter.
+// diceOf returns the random generator of a step or a chapter.
 func (s *Story) diceOf(n int) *Rand {
 	r := &Rand{s.Seed<<20 ^ uint64(n)}
 	return &Rand{r.Uint64()}
 }
 
-// more adds to a configuration a random choice of the options that only full lives have.
+// more adds to a configuration a random choice of the options that only full runs have.
 func (c *PairConfig) more(r *Rand) {
 	c.Seen = &replication.Seen{}
 	if r.Chance(0.2) {
@@ -72,7 +72,7 @@ func (c *PairConfig) more(r *Rand) {
 	c.SlowHandlers = r.Chance(0.1)
 }
 
-// faults are the kinds of trouble that full lives add.
+// faults are the kinds of trouble that full runs add.
 var faults = []struct {
 	name string
 	do   func(s *Story, n *Node, v *Volume)
@@ -126,7 +126,7 @@ func (s *Story) slowNetwork() {
 	s.later(10e9, func() { l.Min, l.Max = 20e3, 300e3 })
 }
 
-// mayLoseDisk reports whether the life may make the disk of v fail. The peer must be in reach, and must have the same
+// mayLoseDisk reports whether the run may make the disk of v fail. The peer must be in reach, and must have the same
 // data on healthy disks.
 func (s *Story) mayLoseDisk(v *Volume) bool {
 	for _, o := range s.Other(v.n).vols {

@@ -8,7 +8,7 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// These scenarios let a block rot, or differ, on a disk whose checksums a crash has made hints.
+// These scenarios corrupt a block, or let it differ, on a disk whose checksums a crash has made hints.
 
 const (
 	inDoubt      = 40
@@ -59,7 +59,7 @@ func (s *stage) isWhole() {
 	s.await("equal disks", func() bool { return s.Quiet() && s.InSync() })
 }
 
-// hasNoRot has a Primary read the block, and demands that no rot was served or sent, and that none is left.
+// hasNoRot has a Primary read the block, and demands that no corruption was served or sent, and that none is left.
 func (s *stage) hasNoRot() {
 	s.isWhole()
 	if !s.Nodes[nA].Core.Primary() {
@@ -124,7 +124,7 @@ func TestSurvivorsBadSectorInAnUnwrittenBlockStallsNoResync(t *testing.T) {
 		s.spoil(nB, inDoubt+20)
 		s.start(nA)
 		if len(s.Nodes) > 2 && !s.client(s.Nodes[nC]) {
-			s.primary(nB) // A third disk in sync has the block that counts, and only a Primary can mend from it.
+			s.primary(nB) // A third disk in sync has the block that counts, and only a Primary can repair from it.
 		}
 		s.isWhole()
 	})
@@ -201,7 +201,7 @@ func TestAThirdDiskKeepsNoWriteThatTheOthersDrop(t *testing.T) {
 	}, majority, volatile, allKeepSums)
 }
 
-// In this life the target of a resync gets the name of its source's generation without the data.
+// In this run the target of a resync gets the name of its source's generation without the data.
 func TestOlderCopyLosesUnderTheSameGeneration(t *testing.T) {
 	if l := Live(Options{Seed: 945, Checksums: true, Level: 124}); l.Fail != nil {
 		t.Error(l.Fail.What)

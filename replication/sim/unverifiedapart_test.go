@@ -9,12 +9,12 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// These scenarios have a block in doubt while a resync runs between disks that parted when one of them was in use.
+// These scenarios have an unverified block while a resync runs between disks that parted when one of them was in use.
 
-// roomElsewhere makes room for writes from otherExtent on. A crash after those does not mark the block in doubt.
+// roomElsewhere makes room for writes from otherExtent on. A crash after those does not mark the unverified block.
 func roomElsewhere(s *stage) { s.Conf.Sectors = (otherExtent + 200) * unit.SectorsPerBit }
 
-// playApart plays a story after the block in doubt has been written, and has left the activity logs of A and B.
+// playApart plays a story after the unverified block has been written, and has left the activity logs of A and B.
 func playApart(t *testing.T, story func(*stage), setups ...setup) {
 	playInDoubt(t, func(s *stage) {
 		s.secondary(nA)
@@ -33,7 +33,7 @@ func playApart(t *testing.T, story func(*stage), setups ...setup) {
 // hasThirdDisk reports whether C has a disk.
 func (s *stage) hasThirdDisk() bool { return len(s.Nodes) > 2 && !s.client(s.Nodes[nC]) }
 
-// rotsInDoubt lets the block rot without a checksum on the disk of n, and on a third disk, which then has nothing to say.
+// rotsInDoubt corrupts the block without a checksum on the disk of n, and on a third disk, which then has nothing to say.
 func (s *stage) rotsInDoubt(n int) {
 	if s.hasThirdDisk() {
 		s.vol(nC).sums.forget(inDoubt)
@@ -42,7 +42,7 @@ func (s *stage) rotsInDoubt(n int) {
 	s.rots(n)
 }
 
-// readsDuringResync reads the block in doubt on A while a resync runs between A and B.
+// readsDuringResync reads the unverified block on A while a resync runs between A and B.
 func (s *stage) readsDuringResync() {
 	isRunning := func() bool { return s.peer(nA, nB).Repl.Syncing() && s.peer(nB, nA).Repl.Syncing() }
 	s.await("a resync", isRunning)
@@ -129,7 +129,7 @@ func TestPrimaryAsksItsSourceAboutACleanBlock(t *testing.T) {
 	})
 }
 
-// C has got the rot while B was away, and is away when A finds it out. The mend has to reach C too.
+// C has got the corruption while B was away, and is away when A finds it out. The repair has to reach C too.
 func TestMendOfACleanBlockReachesAThirdDisk(t *testing.T) {
 	playUnmended(t, 3, func(s *stage) {
 		s.primary(nA)
@@ -200,7 +200,7 @@ func TestResyncOfACrashedSecondarySpreadsNoRot(t *testing.T) {
 	}
 }
 
-// writesIntoLostCache writes the block in doubt and then so many others. B loses them all with its cache.
+// writesIntoLostCache writes the unverified block and then so many others. B loses them all with its cache.
 func (s *stage) writesIntoLostCache(others int) {
 	for b := range 1 + others {
 		write := s.submit(nA, replication.OpWrite, inDoubt+b)
@@ -303,7 +303,8 @@ func TestOlderCopyLosesToAWriteOfAThirdNode(t *testing.T) {
 	}
 }
 
-// A cannot read the block, and has no checksum of it. Nothing shows that the copy of B is damaged, so the one of C has to count.
+// A cannot read the block, and has no checksum of it. Nothing shows that the copy of B is damaged, so the one of C has
+// to count.
 func TestDamagedOfferLosesToAThirdDisk(t *testing.T) {
 	for name, isAway := range map[string]bool{"in sync": false, "away": true} {
 		t.Run(name, func(t *testing.T) {
@@ -333,7 +334,7 @@ func TestDamagedOfferLosesToAThirdDisk(t *testing.T) {
 	}
 }
 
-// The Primary has no disk, and begins beside A alone. It has written nothing before the parting.
+// The Primary has no disk, and begins beside A alone. It has written nothing before the divergence.
 func TestLaterPrimarySpreadsNoRot(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.primary(nA)
@@ -386,7 +387,7 @@ func TestBlockThatALaterPrimaryHasReadStaysAsItIs(t *testing.T) {
 	}
 }
 
-// partsWithOtherLogs leaves the block in doubt in the activity log of B, and not in that of A.
+// partsWithOtherLogs leaves the unverified block in the activity log of B, and not in that of A.
 func (s *stage) partsWithOtherLogs() {
 	s.primary(nA)
 	s.write(nA, inDoubt, 1)
@@ -454,8 +455,8 @@ func TestWriteThatOnlyADeadDiskHasDoesNotSucceed(t *testing.T) {
 	}
 }
 
-// playBesideAnOwedDisk plays a story while A resyncs B after a crash of both. C is away, and is owed other blocks than the one in
-// doubt, which is clean between all three.
+// playBesideAnOwedDisk plays a story while A resyncs B after a crash of both. C is away, and is owed other blocks than
+// the one in block, which is clean between all three.
 func playBesideAnOwedDisk(t *testing.T, story func(*stage)) {
 	playUnmended(t, 3, func(s *stage) {
 		s.primary(nA)
@@ -479,7 +480,7 @@ func playBesideAnOwedDisk(t *testing.T, story func(*stage)) {
 	}, func(s *stage) { s.Conf.Res.Quorum.Nodes = 0 }, roomElsewhere, slowly, allKeepSums)
 }
 
-// B cannot vouch for its copy, so A keeps its rot. A bit toward C would have the rot sent there.
+// B cannot vouch for its copy, so A keeps its corruption. A bit toward C would have the corruption sent there.
 func TestCleanBlockInDoubtIsNotOwedToAThirdDisk(t *testing.T) {
 	playBesideAnOwedDisk(t, func(s *stage) {
 		s.vol(nA).sums.forget(inDoubt)

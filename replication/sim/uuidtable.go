@@ -160,7 +160,7 @@ func (p *peer) note(by int, k *wire.Packet) {
 	}
 }
 
-// judge fails the life if the replication state that a node enters after a handshake contradicts the UUID table. It
+// judge fails the run if the replication state that a node enters after a handshake contradicts the UUID table. It
 // does not check a handshake after which the node refuses the connection.
 func (n *Node) judge(t *replication.Transition) {
 	to := state.Repl(t.To)

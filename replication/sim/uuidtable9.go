@@ -184,7 +184,7 @@ func direction9(a, b *side9) (hg int, rule string, ok bool) {
 // nine tells whether the nodes speak DRBD 9's dialect.
 func (p *peer) nine() bool { return p.own.w.linkOf(p.own, p.node).Version >= 118 }
 
-// judge9 does the work of judge for DRBD 9's dialect.
+// judge9 does the work of check for DRBD 9's dialect.
 func (n *Node) judge9(t *replication.Transition, p *peer, v *Volume, k *talk) {
 	to := state.Repl(t.To)
 	if k.said9 == nil || k.heard9 == nil || k.late && state.Repl(t.From) == state.Off || v.Disk() <= state.Failed {

@@ -84,7 +84,7 @@ func TestUUIDTable9_LevelGates(t *testing.T) {
 	}
 }
 
-// The fixed lives of make test are at levels 101 and 124. Seed 89 meets the rule on disk states
+// The fixed runs of make test are at levels 101 and 124. Seed 89 meets the rule on disk states
 // that is different below level 119.
 func TestLivesAtEachLevel(t *testing.T) {
 	lives := []Options{{Seed: 89, Level: 118}}

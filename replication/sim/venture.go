@@ -8,12 +8,12 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file has the extra steps of bold lives, which are half of a pair's full lives. Their operators force commands
+// This file has the extra steps of bold runs, which are half of a pair's full runs. Their operators force commands
 // and give them without looking at the state, and their disks fail while something else is broken. The conditions in
 // this file rule out steps that would lose data by the operator's own decision, or because no copy of the data would be
 // left.
 //
-// No life of a pair does the following, because the loss is what the operator asked for:
+// No run of a pair does the following, because the loss is what the operator asked for:
 //
 //   - "primary --force" after the first sync: It declares any disk good, whatever that disk lacks.
 //   - invalidate, outdate or the replacement of the only good disk; --discard-my-data on the node that has the answered
@@ -24,23 +24,23 @@ import (
 //   - Under protocol A or B: a fail-over, or the loss of the Primary's disk: These protocols answer a write before the
 //     peer's disk has it.
 //   - "on-io-error pass_on" and a failed write of the only good disk: The option keeps that disk in use as Inconsistent. No
-//     good copy is left, and "primary --force" is the way on. A life that meets this by chance is repaired that way.
+//     good copy is left, and "primary --force" is the way on. A run that meets this by chance is repaired that way.
 //   - "disk-flushes no" or "md-flushes no" on a volatile cache: The options promise that the cache survives a power cut.
 //   - Two Primaries with "fencing resource-only": That policy outdates the peer, which a Primary refuses.
 //
-// These are not the operator's fault, and lives still lack them:
+// These are not the operator's fault, and runs still lack them:
 //
 //   - Promotion of a node that sees neither its peer's disk nor a reason to trust its own happens only where each node has
-//     an oracle. Those lives use protocol C, and those with late disks have no fencing.
+//     an oracle. Those runs use protocol C, and those with late disks have no fencing.
 //   - Sectors that stay bad, and a full thin disk, hit only a disk whose peer is in sync. Errors of the only good disk pass
 //     within a second.
 //   - A volume grows only by its size option. It never shrinks, and its meta data never move.
 //   - Two Primaries never have "on-io-error pass_on". Under that option only a disk whose peer is in sync fails a flush.
-//   - No random request spans more than two extents of the activity log, and in a life either all disks have a volatile
+//   - No random request spans more than two extents of the activity log, and in a run either all disks have a volatile
 //     cache or none has.
 //   - A failed write with FUA never drops the cache. A flush that is under way when the cache is dropped always fails too.
-//   - Promotion by an opener, and quorum, which cluster lives of two nodes have.
-//   - In lives with one oracle, nobody promotes a node that still shows a connection which its peer has closed. That
+//   - Promotion by an opener, and quorum, which cluster runs of two nodes have.
+//   - In runs with one oracle, nobody promotes a node that still shows a connection which its peer has closed. That
 //     promotion can end in a split brain.
 //   - Nobody fails over to a peer that has refused a write and is still shown as UpToDate. That promotion ends in a
 //     reported split brain, which TestPrimaryDiesKnowingOnlyOfARefusedWrite checks.
@@ -48,7 +48,7 @@ import (
 //     Both disks would become Inconsistent, and only "primary --force" would help. A disk that is already failing does not
 //     keep the operator from invalidating the other one.
 
-// ventures are the steps that only bold lives take.
+// ventures are the steps that only bold runs take.
 var ventures = []struct {
 	name string
 	do   func(s *Story, n *Node, v *Volume)
@@ -72,10 +72,10 @@ var ventures = []struct {
 	{"fence-peer fails", (*Story).breakFencing},
 }
 
-// isBold tells whether the full life of a seed is a bold one.
+// isBold tells whether the full run of a seed is a bold one.
 func isBold(seed uint64) bool { return (&Rand{seed ^ 0xb01d}).Chance(0.5) }
 
-// venture sometimes takes a random step from ventures, if the life is bold. It has its own random generator.
+// venture sometimes takes a random step from ventures, if the run is bold. It has its own random generator.
 func (s *Story) venture() {
 	dice := s.diceOf(1<<43 + s.look)
 	if !s.bold || !dice.Chance(0.15) {

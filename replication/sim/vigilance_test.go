@@ -101,7 +101,7 @@ func TestIdleClusterIsNotWatched(t *testing.T) {
 }
 
 // A Primary that reads pings its peers whenever it waits for a lease. Those pings must not put off the
-// time-out of the first one. No request waits for a client, so nothing else finds out that it is dead.
+// timeout of the first one. No request waits for a client, so nothing else finds out that it is dead.
 func TestRepeatedPingsDoNotKeepADeadClient(t *testing.T) {
 	patient := func(s *stage) { s.Conf.Net.PingInt, s.Conf.Net.PingTimeo = 1, 30 }
 	play(t, 4, func(s *stage) {

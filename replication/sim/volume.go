@@ -16,7 +16,7 @@ import (
 // Volume is a volume on a node: its disk, and the block device that shows it.
 type Volume struct {
 	lostAsSource       bool // The disk was last given up while it was the source of a resync.
-	lostInLife         int  // This is Node.life when lostAsSource was set.
+	lostInLife         int  // This is Node.run when lostAsSource was set.
 	failedAsLastCopy   bool // A failed write or flush made the disk Inconsistent while the other was not good.
 	passesOn           bool // The disk was last attached with "on-io-error pass_on".
 	metaFailed         bool // The disk last ceased to be UpToDate because its meta data could not be written.
@@ -46,9 +46,9 @@ type Volume struct {
 	found       uint64      // The last attach found this generation on the disk.
 	logs        bool        // A journalling application has written, and will flush next.
 	inflight    int
-	mendsInLife int                  // This is Node.life + 1 while the daemon has bad sectors mended, or 0.
+	mendsInLife int                  // This is Node.run + 1 while the daemon has bad sectors repaired, or 0.
 	mendLoops   int                  // How often the daemon has begun that. Only the last loop goes on.
-	mends       []*job               // The mends of bad sectors that this node has begun.
+	mends       []*job               // The repairs of bad sectors that this node has begun.
 	ios         []replication.DiskIO // These operations on the data area are in flight.
 	tags        [depth]tag
 	Limits      replication.QueueLimits
@@ -180,7 +180,7 @@ func (v *Volume) forget(id replication.IOID) {
 	}
 }
 
-// checkOverlap fails the life if a write overlaps another write in flight, because a disk may do the two in either
+// checkOverlap fails the run if a write overlaps another write in flight, because a disk may do the two in either
 // order.
 func (v *Volume) checkOverlap(io *replication.DiskIO) {
 	if io.Op == replication.OpRead || io.Op == replication.OpFlush {

@@ -2,8 +2,8 @@ package sim
 
 import "github.com/urbd/urbd/replication/unit"
 
-// growLog lets the volume's size decide the size of the activity log in half of the lives, as happens if al-extents is
-// not set. In a life that widen has changed, the log then activates extents ahead of the writes, and may still be too
+// growLog lets the volume's size decide the size of the activity log in half of the runs, as happens if al-extents is
+// not set. In a run that widen has changed, the log then activates extents ahead of the writes, and may still be too
 // small for the volume.
 func growLog(seed uint64, conf *PairConfig) {
 	if r := (Rand{seed ^ 0xa4ead}); r.Chance(0.5) {
@@ -11,8 +11,8 @@ func growLog(seed uint64, conf *PairConfig) {
 	}
 }
 
-// widen gives two in seven lives a volume with more extents than the activity log has slots. Only in those lives are
-// extents evicted from the log. Some of those lives have external meta data.
+// widen gives two in seven runs a volume with more extents than the activity log has slots. Only in those runs are
+// extents evicted from the log. Some of those runs have external meta data.
 func widen(seed uint64, conf *PairConfig) {
 	if seed%7 != 3 && seed%7 != 6 {
 		return

@@ -21,12 +21,12 @@ type World struct {
 	jobs   []func() // Each of these ends the coroutine of a job.
 	oracle *Oracle
 	order  writeOrder
-	truths *truths // truths replaces oracle in pair lives in which each node has its own oracle.
+	truths *truths // truths replaces oracle in pair runs in which each node has its own oracle.
 
 	alwaysKeepsSums bool  // No disk with checksums is attached without them.
 	sumDice         *Rand // It is nil unless disks keep checksums.
 
-	mendsBadSectors   bool // The daemons have bad sectors mended.
+	mendsBadSectors   bool // The daemons have bad sectors repaired.
 	raisesFalseAlarms bool // Some equal blocks have different digests; see falsealarm.go.
 	findsEqualBlocks  bool // A digest has been wrong, so a verify may have found blocks that are equal.
 
@@ -50,7 +50,7 @@ type World struct {
 	localFlush   bool
 	keepsNoVotes bool // No node has a place for votes.
 	journal      bool
-	reports      bool // The cores report each state, as in a daemon. That is slow, so only some lives do it.
+	reports      bool // The cores report each state, as in a daemon. That is slow, so only some runs do it.
 	migrating    bool // Two nodes of a cluster are meant to be Primary. A flush covers its own node's writes.
 	quiet        bool // No trace is recorded.
 	policies     bool // After-split-brain policies may decide a handshake.
@@ -159,7 +159,7 @@ func (w *World) failf(format string, args ...any) {
 // tracef adds a line to the trace.
 func (w *World) tracef(format string, args ...any) {
 	if w.quiet {
-		return // A life that fails is run again with the trace on.
+		return // A run that fails is run again with the trace on.
 	}
 	line := fmt.Sprintf("%10.5f ", float64(w.now-1e9)/1e9) + fmt.Sprintf(format, args...)
 	w.lines[w.at%len(w.lines)] = line

@@ -18,7 +18,7 @@ func init() {
 	modes = append(modes, mode{func() bool { return *crashImages > 0 }, crashes})
 }
 
-// crashes lives seeds until there were enough images.
+// crashes runs seeds until there were enough images.
 func crashes() int {
 	start := time.Now()
 	if *first != 0 {

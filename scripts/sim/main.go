@@ -1,5 +1,5 @@
-// Command sim lives random lives of pairs or clusters: one for each seed. Of
-// a life that goes wrong it prints what is wrong, what happened before, and the
+// Command sim runs random runs of pairs or clusters: one for each seed. Of
+// a run that goes wrong it prints what is wrong, what happened before, and the
 // command that repeats it.
 package main
 
@@ -54,7 +54,7 @@ var (
 
 func main() {
 	flag.Parse()
-	debug.SetGCPercent(400) // lives are small and leave much behind
+	debug.SetGCPercent(400) // runs are small and leave much behind
 	if *from == 0 {
 		*from = 1 + rand.Uint64N(1<<40)
 		fmt.Printf("runs from seed %d on\n", *from)
@@ -73,7 +73,7 @@ func main() {
 	os.Exit(many())
 }
 
-// live lives the life of a pair, or of a cluster.
+// live simulates the run of a pair, or of a cluster.
 func live(o sim.Options) sim.Life {
 	if *defaults {
 		return sim.LiveWithoutOptions(o)
@@ -84,7 +84,7 @@ func live(o sim.Options) sim.Life {
 	return sim.Live(o)
 }
 
-// one shows the life of one seed.
+// one shows the run of one seed.
 func one(seed uint64) int {
 	o := options(seed)
 	o.Log = func(line string) { fmt.Println(line) }
@@ -139,7 +139,7 @@ type run struct {
 	digest    uint64
 }
 
-// many lives all seeds.
+// many runs all seeds.
 func many() int {
 	start := time.Now()
 	r := &run{next: *from, end: *from + *seeds, sizes: numbers("nodes", *sizes), total: sim.Coverage{}}
@@ -174,10 +174,10 @@ func many() int {
 	return 0
 }
 
-// endless is how long no life takes, however busy the machine is: a core spins.
+// endless is how long no run takes, however busy the machine is: a core spins.
 const endless = 10 * time.Minute
 
-// work lives seeds until there are no more.
+// work runs seeds until there are no more.
 func (r *run) work() {
 	for {
 		r.Lock()
@@ -217,7 +217,7 @@ func (r *run) work() {
 func report(seed uint64, fail *sim.Failure) {
 	o := options(seed)
 	if !*keep {
-		o.Log = func(string) {} // the same life, with its trace kept
+		o.Log = func(string) {} // the same run, with its trace kept
 		for _, line := range live(o).Fail.Trace {
 			fmt.Println(line)
 		}
@@ -225,7 +225,7 @@ func report(seed uint64, fail *sim.Failure) {
 	fmt.Printf("seed %d FAILED: %s\nagain: %s\n", seed, fail.What, again(o))
 }
 
-// again is the command that repeats a life.
+// again is the command that repeats a run.
 func again(o sim.Options) string {
 	s := fmt.Sprintf("go run ./scripts/sim -seed %d", o.Seed)
 	if *defaults {
@@ -304,7 +304,7 @@ func ranges(list []int) string {
 	return strings.Join(parts, ",")
 }
 
-// cut shrinks the life of a seed that fails.
+// cut shrinks the run of a seed that fails.
 func cut(seed uint64) int {
 	o, fail := sim.Shrink(options(seed), func(left int) { fmt.Printf("%d steps are left\n", left) })
 	if fail == nil {
@@ -327,7 +327,7 @@ func printCover(c sim.Coverage) {
 	}
 }
 
-// printKnownFaults prints how often the lives met each of the faults that the protocol does not prevent yet.
+// printKnownFaults prints how often the runs met each of the faults that the protocol does not prevent yet.
 func printKnownFaults(c sim.Coverage) {
 	for _, name := range slices.Sorted(maps.Keys(c)) {
 		if strings.HasPrefix(name, "known fault: ") {

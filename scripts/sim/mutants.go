@@ -83,7 +83,7 @@ func firstLine(s string) string {
 	return line
 }
 
-// search looks for a defect in short lives, then in full ones and in what power cuts leave behind: for
+// search looks for a defect in short runs, then in full ones and in what power cuts leave behind: for
 // a tenth of the seeds, each of which takes as long as several.
 func search(defect string) (where string, fail *sim.Failure) {
 	if strings.HasPrefix(defect, "sums-") {
@@ -114,7 +114,7 @@ func search(defect string) (where string, fail *sim.Failure) {
 	return "", nil
 }
 
-// life lives one seed.
+// life runs one seed.
 type life struct {
 	what string
 	live func(seed uint64) *sim.Failure
@@ -168,7 +168,7 @@ func (l life) isSound(seed uint64) bool {
 	return ok
 }
 
-// all lives n seeds with a defect, and returns their failures.
+// all runs n seeds with a defect, and returns their failures.
 func (l life) all(defect string, at, n uint64) []*sim.Failure {
 	plant(defect)
 	found := make([]*sim.Failure, n)

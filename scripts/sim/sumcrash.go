@@ -15,7 +15,7 @@ func init() {
 	modes = append(modes, mode{func() bool { return *checksumImages > 0 }, crashChecksums})
 }
 
-// crashChecksums lives seeds until there were enough images.
+// crashChecksums runs seeds until there were enough images.
 func crashChecksums() int {
 	if *first != 0 {
 		return checksumsFailed(*first, sumcrash.Live(*first, func(line string) { fmt.Println(line) }))

@@ -14,7 +14,7 @@ type Informant struct {
 	Newest *uuid9.Said // That generation with its ancestors, or nil if none is known.
 }
 
-// IsNewest reports whether gen is the newest settled generation that the informant knows.
+// IsNewest reports whether gen is the newest settled generation that the current voter knows.
 func (w *Informant) IsNewest(gen uint64) bool {
 	return w.Newest != nil && uuid.Same(w.Newest.Current, gen)
 }

@@ -33,7 +33,7 @@ type Primary struct {
 	Followed       bool // The disk followed a Primary until now.
 	HasStamps      bool // The Primary sends status reports, which would show a gap in its writes.
 	IsOneOfTwo     bool // Another Primary with data is connected too.
-	NamesPartner   bool // The Primary's last standing names another Primary, which may have been demoted since.
+	NamesPartner   bool // The Primary's last status report names another Primary, which may have been demoted since.
 	SameGeneration bool // The Primary's applications see the disk's generation.
 	DiskIsAhead    bool // The disk's generation descends from the one that they see.
 	ByProposal     bool // The disk's generation is one that a Primary proposed as the next.
@@ -124,7 +124,7 @@ const (
 	Postpone          // The peer is going to tell us what has become of its Primary. Our disk stays as it is.
 )
 
-// Add compares our standing with a peer's. inUse says that the peer's applications wait for data.
+// Add compares our status report with a peer's. inUse says that the peer's applications wait for data.
 func (s *Survey) Add(mine, theirs *standing.Standing, inUse bool) Finding {
 	if theirs.Writers != 0 {
 		return Postpone
@@ -157,7 +157,7 @@ func (s *Survey) Verdict(disk state.Disk) Verdict {
 
 // PeerDisk describes the disk of a peer, and how our node depends on it.
 type PeerDisk struct {
-	Claimed state.Disk // The state in the peer's standing.
+	Claimed state.Disk // The state in the peer's status report.
 	Judged  state.Disk // The state that we have given it so far.
 	Repl    state.Repl
 
@@ -170,7 +170,7 @@ type PeerDisk struct {
 	Choosing          bool // We have none, and are asking the peers for theirs.
 	HasAnsweredWrites bool // The peer's generation contains every write that we have answered.
 	HasShown          bool // It is the generation that our applications see.
-	Answered          bool // The peer has echoed our latest standing.
+	Answered          bool // The peer has echoed our latest status report.
 	Silent            bool // The peer has yet to do so. A kernel never answers, and is never silent.
 	Follows           bool // The peer gets our writes, and lacks none of them.
 }

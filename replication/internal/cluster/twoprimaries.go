@@ -22,7 +22,7 @@ type Proposal struct {
 	wasBegun bool // The Primary has told us that it has begun the generation.
 }
 
-// Hear notes from a peer's new standing whether the peer makes, keeps or withdraws a proposal.
+// Hear notes from a peer's new status report whether the peer makes, keeps or withdraws a proposal.
 func (p *Proposal) Hear(is *standing.Standing) {
 	switch {
 	case is.Is(standing.Primary) && is.Next != 0:

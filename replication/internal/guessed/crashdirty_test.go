@@ -67,7 +67,7 @@ func TestWhichExtentsAreGuesses(t *testing.T) {
 	}
 }
 
-// A peer that has merged our bitmap into its own would otherwise name all our guesses as written.
+// A peer that has merged our bitmap into its own would otherwise name all our crash-dirty blocks as written.
 func TestPeersBitmapCountsUntilOursIsShared(t *testing.T) {
 	b := make(bitmap, extentBits)
 	b.set(0, extentBits, true)

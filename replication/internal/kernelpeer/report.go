@@ -23,7 +23,7 @@ type Said struct {
 	Writers  nodes.Set
 	Dagtag   uint64      // How far the peer's own writes have got.
 	Size     unit.Sector // The size of our volume. A kernel keeps the same.
-	Serial   uint32      // The serial number of our own standing.
+	Serial   uint32      // The serial number of our own status report.
 	IsSource bool        // We are the target of a resync from the peer.
 }
 

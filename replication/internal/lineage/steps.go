@@ -40,7 +40,7 @@ type Step uint8
 // Each step from Cancel on ends the attempt, and releases the writes that wait.
 const (
 	Wait          Step = iota
-	Ask                // It asks all peers for a new standing.
+	Ask                // It asks all peers for a new status report.
 	Draw               // It draws a generation for the record.
 	Begin              // It begins the generation.
 	AskInformants      // It tells all peers that the generation is settled.

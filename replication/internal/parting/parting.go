@@ -31,25 +31,25 @@ type Moment struct {
 	Writer     nodes.Set // The only Primary, if that is the node which was lost. It ran those applications.
 }
 
-// Parting is the last parting of a disk. The zero value knows of none.
+// Parting is the last divergence of a disk. The zero value knows of none.
 type Parting struct {
 	Moment
-	// HasMetWriter says that another node has been Primary since. A write of its may have reached the disk before the parting,
-	// and may have been answered afterwards without the other disk.
+	// HasMetWriter says that another node has been Primary since. A write of its may have reached the disk before the
+	// divergence, and may have been answered afterwards without the other disk.
 	HasMetWriter bool
 	// Secondaries has the nodes that were seen as Secondary since, so that their writes from then on count as changes.
 	Secondaries nodes.Set
-	// IsOfAttach says that the parting has begun at an attach. No other disk had the stamp of ours then.
+	// IsOfAttach says that the divergence has begun at an attach. No other disk had the stamp of ours then.
 	IsOfAttach bool
-	// LostAsPrimary has the nodes that the disk's node has lost while it ran the applications. Each write that they had not made
-	// stable counts as a change, so their caches do not matter.
+	// LostAsPrimary has the nodes that the disk's node has lost while it ran the applications. Each write that they had
+	// not made stable counts as a change, so their caches do not matter.
 	LostAsPrimary nodes.Set
 
 	apart   nodes.Set
 	changed map[unit.Bit]*[extentBits / 64]uint64
 }
 
-// Begin notes that the disk is parted from some nodes now. An earlier parting in the same generation stays.
+// Begin notes that the disk is parted from some nodes now. An earlier divergence in the same generation stays.
 func (p *Parting) Begin(from nodes.Set, m Moment) {
 	if !p.IsKnown() || p.Generation != m.Generation {
 		*p = Parting{Moment: m}
@@ -59,7 +59,7 @@ func (p *Parting) Begin(from nodes.Set, m Moment) {
 	p.HasCache, p.Writer = p.HasCache || m.HasCache, m.Writer
 }
 
-// End forgets the parting.
+// End forgets the divergence.
 func (p *Parting) End() { *p = Parting{} }
 
 // Join notes that some nodes are in sync with the disk again, or have no disk.
@@ -69,7 +69,7 @@ func (p *Parting) Join(those nodes.Set) {
 	}
 }
 
-// IsKnown reports whether there is a parting.
+// IsKnown reports whether there is a divergence.
 func (p *Parting) IsKnown() bool { return p.apart != 0 }
 
 // Change notes that some blocks are written or shown.

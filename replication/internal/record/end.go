@@ -37,12 +37,12 @@ type Surroundings struct {
 
 // Ending is the state that a node keeps for rule 15. It is kept in memory only.
 type Ending struct {
-	doubts  bool     // The record seems to need a repair, and we have asked the peers for their standings.
+	doubts  bool     // The record seems to need a repair, and we have asked the peers for their status reports.
 	doubted Position // The record about which we have asked them.
 }
 
-// IsRepair reports whether the reason rests on the standings of the peers. Those may be older than the record, because
-// reports overtake standings, and a connection may have broken unnoticed. The caller therefore ends the record for
+// IsRepair reports whether the reason rests on the status reports of the peers. Those may be older than the record, because
+// reports overtake status reports, and a connection may have broken unnoticed. The caller therefore ends the record for
 // such a reason only if all peers have answered its last question.
 func (r Reason) IsRepair() bool { return r == SetBack || r == LeftOver }
 

@@ -7,11 +7,11 @@ import "github.com/urbd/urbd/replication/internal/nodes"
 // Node is one node's part in the agreement about one volume.
 type Node struct {
 	self int
-	seed uint64 // New identities and lineages are derived from it.
+	seed uint64 // New identities and incarnations are derived from it.
 
 	vote    Vote
 	store   store
-	newest  Record // The highest record of our lineage that we have seen, accepted or not.
+	newest  Record // The highest record of our incarnation that we have seen, accepted or not.
 	highest Term   // The highest term that we have seen.
 
 	peers peers
@@ -35,7 +35,7 @@ type peers struct {
 	serve      nodes.Set // They are Primary, or about to be.
 	free       nodes.Set // They would promise us a term.
 	broken     nodes.Set // They cannot store their vote.
-	startOver  nodes.Set // Their disk was set back like all others.
+	startOver  nodes.Set // Their disk was rolled back like all others.
 	lineages   [maxNodes]uint64
 	identities [maxNodes]Identity
 	claims     [maxNodes]Term

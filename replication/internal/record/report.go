@@ -22,7 +22,7 @@ type Report struct {
 	Free   bool // The sender would promise the receiver a new term.
 	Broken bool // The sender cannot store its vote.
 
-	StartsOver bool // The sender's disk was set back, and all disks that it remembers are attached in its generation.
+	StartsOver bool // The sender's disk was rolled back, and all disks that it remembers are attached in its generation.
 
 	Ask   uint32 // The number of the lease that the sender asks for, or 0.
 	Grant uint32 // The number of the receiver's lease that the sender has granted, or 0.
@@ -36,7 +36,7 @@ type Report struct {
 	Counts   bool // It has proposed Newest, and that record counts.
 	Consent  Consent
 
-	// These are about votes that were set back (rule 42).
+	// These are about votes that were rolled back (rule 42).
 	VoteCounts Counts  // The stored counts of the sender's vote.
 	Seen       Counter // The highest counter that the sender has heard from the receiver.
 	Ticks      uint32  // It changes while the sender's volume is written. The caller sets it, and no rule reads it.

@@ -110,7 +110,7 @@ func TestChoiceOfAVoterBesideASecondPrimary(t *testing.T) {
 	}
 }
 
-// Both Primaries have lost power, and one of them its vote. The other mends the voters as a Secondary.
+// Both Primaries have lost power, and one of them its vote. The other repairs the voters as a Secondary.
 func TestFormerPrimaryTendsTheVoters(t *testing.T) {
 	w := played(twoAndOne, bothAB+"; a loses power; b loses its vote; c notices that a has gone; c notices that b has gone; "+
 		"a and b connect; a and c connect; b and c connect; a lease goes by; a looks after the voters; settle abc")

@@ -17,7 +17,7 @@ type admin struct {
 	isThere    bool
 	hadDisks   nodes.Set // The nodes that have a disk, or had one that may still be needed.
 	setBack    nodes.Set // Their disks were replaced, or have lost a generation.
-	ended      uint64    // This lineage has ended, and no later one has a Primary yet. No promise holds meanwhile.
+	ended      uint64    // This incarnation has ended, and no later one has a Primary yet. No promise holds meanwhile.
 	copiedVote Vote
 }
 
@@ -50,7 +50,7 @@ func (w *world) addDiskFacts(i int, f *Facts) {
 	}
 }
 
-// noteNewLineage has the promise hold again when a later lineage counts, from the data that its owner has chosen.
+// noteNewLineage has the promise hold again when a later incarnation counts, from the data that its owner has chosen.
 func (w *world) noteNewLineage(i int) {
 	m := &w.nodes[i]
 	r := m.rules.Newest()

@@ -21,7 +21,7 @@ type pings struct {
 	// come on the control stream since.
 	oldestAt int64
 	newestAt int64 // When the newest ping goes out.
-	heard    int   // How many packets have come on the control stream since the shell got that ping.
+	heard    int   // How many packets have come on the control stream since the engine got that ping.
 	follows  bool  // The peer has sent the last ping.
 }
 
@@ -127,7 +127,7 @@ func (s *Session) NextWaiter() (then func()) {
 }
 
 // Lead makes this end the leader if the answer to its last ping is all that it has heard since. It returns the time for
-// which the caller has to hand the next P_PING to the shell, or 0.
+// which the caller has to hand the next P_PING to the engine, or 0.
 func (s *Session) Lead(now int64, pace Pace) (pingAt int64) {
 	p := &s.pings
 	if !s.lasts || p.answered != p.sent || p.heard != 1 || now < p.newestAt-pace.Timeout {

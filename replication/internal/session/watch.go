@@ -31,7 +31,7 @@ type watch struct {
 }
 
 // RequestsMoved notes that the peer has answered a request, or that requests have begun to wait for it. Either starts the
-// time-out for its answers anew.
+// timeout for its answers anew.
 func (s *Session) RequestsMoved(now int64) { s.watch.progressAt = now }
 
 // WaitingSince returns since when the requests that wait for the peer have seen no progress.
@@ -76,7 +76,7 @@ func (s *Session) IsSpared() bool { return s.watch.sparedSince == s.silentSince(
 func (s *Session) Reprieve(now int64) { s.watch.sparedSince, s.pings.oldestAt = 0, now }
 
 // ConflictReported notes that the peer has refused a write of the given epoch in favour of its own. DRBD 8.4 may forget to
-// report such an epoch as stable, so the first such epoch gets a time-out.
+// report such an epoch as stable, so the first such epoch gets a timeout.
 func (s *Session) ConflictReported(now int64, epoch uint32) {
 	s.mustLast()
 	if s.watch.conflictAt == 0 {

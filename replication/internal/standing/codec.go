@@ -38,7 +38,7 @@ var flagNames = [...]string{"primary", "leads", "follows", "direct", "vouched", 
 
 var resyncFlagNames = [...]string{"knows-flags", "makes-do", "single-pass", "waits", "rechecks", "unsure", "hangs"}
 
-// String formats the standing for traces.
+// String formats the status report for traces.
 func (s Standing) String() string {
 	text := fmt.Sprintf("%v gen %04X shown %04X stamp %d/%04x/%d sure %d writers %x serial %d echo %d", s.Disk, s.Gen>>48, s.Shown>>48,
 		s.Stamp.Rank, s.Stamp.Line>>48, s.Stamp.At, s.Sure, s.Writers, s.Serial, s.Echo)

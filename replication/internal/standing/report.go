@@ -11,7 +11,7 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file defines stamps and standings, and the rules that compare two of them.
+// This file defines stamps and status reports, and the rules that compare two of them.
 
 // Rank says which of two disks of one generation is trusted more.
 type Rank uint8

@@ -9,7 +9,7 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// draw is a standing of one generation, from so few values that two are often alike.
+// draw is a status report of one generation, from so few values that two are often alike.
 func draw(r *rand.Rand) Standing {
 	disks := []state.Disk{state.Diskless, state.Inconsistent, state.Outdated, state.Consistent, state.UpToDate}
 	s := Standing{Disk: disks[r.IntN(len(disks))], Flags: Flags(r.IntN(2 * int(Flushes))), Gen: 8, Shown: r.Uint64(), Size: 64,
@@ -65,7 +65,7 @@ func FuzzDecode(f *testing.F) {
 	})
 }
 
-// The standing that we assume for a kernel has no resync flags. Such a node must be neither asked for
+// The status report that we assume for a kernel has no resync flags. Such a node must be neither asked for
 // nor offered a resync that it does not know.
 func TestStopgapNeedsBothNodes(t *testing.T) {
 	sources := []Standing{{Disk: state.Outdated, Flags: Firm}, {Disk: state.UpToDate, Flags: Firm | Follows, Writers: 4}}

@@ -13,17 +13,18 @@ import (
 const tallyLeap = 1 << 36
 
 type tally struct {
-	stored actlog.Tally // The tally on stable storage.
-	// latest is the tally from which the next transaction counts on. Usually it is the tally of the last transaction
-	// that was begun, but an attach sets it to the disk's stored tally, and a leap raises it.
+	stored actlog.Tally // The sequence number on stable storage.
+	// latest is the sequence number from which the next transaction counts on. Usually it is the sequence number of the
+	// last transaction that was begun, but an attach sets it to the disk's stored sequence number, and a leap raises
+	// it.
 	latest  actlog.Tally
-	storing actlog.Tally // The tally of the transaction in flight.
+	storing actlog.Tally // The sequence number of the transaction in flight.
 
 	// The counts between found and first were skipped, so no peer can have seen one of them on this disk. found is the
 	// count at the attach. first is the count of the first transaction since then, or 0.
 	found, first uint64
 
-	due     bool // A transaction is needed only to store the tally.
+	due     bool // A transaction is needed only to store the sequence number.
 	leaping bool // The whole disk is being marked as dirty. Peers get no sequence number until the count has leapt.
 }
 
@@ -31,7 +32,7 @@ type tally struct {
 // an attach does, so that a disk that is written after a rollback does not reach its lost counts again.
 func (s *Store) NeedsRandom() bool { return s.tally.latest.Disk != 0 && s.tally.first == 0 }
 
-// count returns the tally of the next transaction.
+// count returns the sequence number of the next transaction.
 func (t *tally) count(random uint64) actlog.Tally {
 	switch {
 	case t.latest.Disk == 0:
@@ -45,20 +46,20 @@ func (t *tally) count(random uint64) actlog.Tally {
 	return t.storing
 }
 
-// countReuseOfLog asks for a transaction when PRIMARY_IND is set, so that the tally grows.
+// countReuseOfLog asks for a transaction when PRIMARY_IND is set, so that the sequence number grows.
 //
 // The activity log may still have extents from an earlier Primary, and writes to them need no transaction. An image
 // that was taken between the two Primaries lacks PRIMARY_IND, so its attach would not resync those extents. Without
-// this transaction the image would have the present tally too, and nobody would see that it lacks writes.
+// this transaction the image would have the present sequence number too, and nobody would see that it lacks writes.
 // A log that has had no transaction since the attach has no extents, and needs none.
 func (t *tally) countReuseOfLog() { t.due = t.due || t.first != 0 }
 
-// BecomesTarget asks for a transaction when the disk becomes the target of a resync, so that the tally grows.
+// BecomesTarget asks for a transaction when the disk becomes the target of a resync, so that the sequence number grows.
 // The source clears its bits as we write, although our generation stays until the end. An image from before the
 // resync would have that generation too, and would not get those blocks again.
 func (s *Store) BecomesTarget() { s.CountWrites() }
 
-// CountWrites asks for a transaction after writes that may have needed none, so that the tally grows.
+// CountWrites asks for a transaction after writes that may have needed none, so that the sequence number grows.
 func (s *Store) CountWrites() { s.tally.due = s.tally.due || s.tally.latest.Disk != 0 }
 
 // mayStoreALSeq reports whether the log may take a transaction that no write asks for. A log that is marked as clean
@@ -71,7 +72,7 @@ func (s *Store) Name() uint64 { return s.tally.latest.Disk }
 // BeginALSeq gives a disk its first sequence number, with a random ID.
 func (s *Store) BeginTally(random uint64) { s.tally.latest.Disk, s.tally.due = random|1, true }
 
-// HasStoredTally reports whether a transaction with a tally is stable.
+// HasStoredTally reports whether a transaction with a sequence number is stable.
 func (s *Store) HasStoredTally() bool { return s.tally.stored.Disk != 0 }
 
 // ALSeq returns the sequence number that may be sent to peers. ok is false if there is none.

@@ -129,9 +129,9 @@ func (s *Store) StartSuperblock(dev Device, g *Generations) *Todo {
 	return &s.queue.todo
 }
 
-// takeFindings puts the findings into the superblock that is about to be written. If they have changed, the tally
+// takeFindings puts the findings into the superblock that is about to be written. If they have changed, the sequence number
 // grows (rule 35). An image from before could otherwise keep a block that has been written since, in an extent that
-// needed no transaction, and nobody would see that the disk was set back.
+// needed no transaction, and nobody would see that the disk was rolled back.
 func (s *Store) takeFindings() {
 	was := s.super.Findings
 	s.super.Findings = md.Findings{} // A new checksum epoch may have made the room smaller.
@@ -186,7 +186,7 @@ func (s *Store) StartJob(dev Device) *Todo {
 // writeLogBlock writes the block of the running transaction. A flush costs a wait for the disk, and protects only what
 // the log is about to forget. So the block has one only if such data, or any meta data, may be in the cache. A
 // transaction that does not extend the log always has one: a new log relies on nothing that was written before it, and a
-// tally by itself stands for earlier writes.
+// sequence number by itself stands for earlier writes.
 func (s *Store) writeLogBlock(dev Device) {
 	sharesCache := !s.IsApart()
 	flush := s.metaCached || !s.log.Extends() || sharesCache && s.log.EvictsUnflushed()

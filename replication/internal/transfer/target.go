@@ -159,7 +159,7 @@ func (s *Resync) BlockWritten() { s.target.written++ }
 // Written returns how many answers our disk has written.
 func (s *Resync) Written() uint64 { return s.target.written }
 
-// NothingLeft notes that the target of a cluster has nothing left to ask for, and reports whether that is news.
+// NothingLeft notes that the target of a cluster has nothing left to ask for, and reports whether that is new.
 func (s *Resync) NothingLeft() (isNews bool) {
 	isNews, s.target.isThrough = !s.target.isThrough, true
 	return isNews

@@ -238,7 +238,7 @@ func TestDisconnect(t *testing.T) {
 }
 
 // Connections are lost in any phase, while some others are slow. Every prepare is still answered, so no node waits
-// for its time-out.
+// for its timeout.
 func TestLostConnectionLeavesNobodyWaiting(t *testing.T) {
 	for seed := range int64(1000) {
 		w := newNet(t, seed, 4+int(seed%4))

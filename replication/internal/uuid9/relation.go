@@ -114,7 +114,7 @@ func (s *Said) Related(o *Said) bool {
 }
 
 // Covers reports whether bits that have tracked changes since the given generation, together with the bits
-// of s, mark all blocks that s lacks. They don't if the disk of s was replaced, or was set back to a
+// of s, mark all blocks that s lacks. They don't if the disk of s was replaced, or was rolled back to a
 // snapshot.
 func (s *Said) Covers(since uint64) bool {
 	return !noData(s.Current) && since != 0 && (same(s.Current, since) || s.Stems(since))

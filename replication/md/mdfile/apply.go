@@ -29,8 +29,8 @@ func (f *File) readAL() ([]byte, error) {
 	return area, nil
 }
 
-// Tally returns the tally of the activity log, or the zero tally if the log cannot be read or is marked as disabled.
-// A disabled log may have been about to move, so its area may hold older blocks.
+// Tally returns the sequence number of the activity log, or the zero sequence number if the log cannot be read or is
+// marked as disabled. A disabled log may have been about to move, so its area may hold older blocks.
 func (f *File) Tally() actlog.Tally {
 	if f.Super.Flags&md.ALDisabled != 0 {
 		return actlog.Tally{}
@@ -71,7 +71,7 @@ func (f *File) ApplyAL() (a Applied, err error) {
 			return a, err
 		}
 	} else if tally.Disk != 0 {
-		r, _ = f.ReplayAL() // Find the newest transaction, if any. It holds the tally, so clearAL must erase it last.
+		r, _ = f.ReplayAL() // Find the newest transaction, if any. It holds the sequence number, so clearAL must erase it last.
 	}
 	if err := f.clearAL(r, tally); err != nil {
 		return a, err
@@ -105,7 +105,7 @@ func (f *File) replayIntoBitmap() (r actlog.Replayed, a Applied, err error) {
 	return r, a, f.syncBitmap()
 }
 
-// clearAL initialises a ring whose extents are already marked in the bitmap. The new ring keeps the tally t.
+// clearAL initialises a ring whose extents are already marked in the bitmap. The new ring keeps the sequence number t.
 //
 // A power failure may tear the blocks that are being written, and Replay refuses a ring that has torn blocks but no
 // transaction. So clearAL keeps the newest transaction while it initialises all other blocks. It then moves that

@@ -118,7 +118,7 @@ func (f *File) label(size unit.Sector) (area checksum.Area, label checksum.Label
 
 // EraseSums zeroes the checksums of a disk that gives them up, so that nothing of them is left where the volume may grow.
 // It does nothing without a label, or if their area has become a part of a volume of the given size. It erases only the
-// label if the area may have data: with a size of 0, or without a seal, because an old dump may then have given the size.
+// label if the area may have data: with a size of 0, or without an epoch, because an old dump may then have given the size.
 //
 // The label goes last, so that a later call completes what an interruption has left.
 func (f *File) EraseSums(size unit.Sector) error {

@@ -195,7 +195,7 @@ func (f *File) putSuper(block []byte) error {
 	return nil
 }
 
-// initialiseAL writes a ring that has no transaction, and the tally t.
+// initialiseAL writes a ring that has no transaction, and the sequence number t.
 func (f *File) initialiseAL(t actlog.Tally) error {
 	for i := range f.Super.Ring.Blocks() {
 		if err := f.initialiseBlock(i, t); err != nil {

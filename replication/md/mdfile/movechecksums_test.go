@@ -10,7 +10,7 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// Wherever the power fails, an attach either finds the checksums whole at their place, or draws a new seal.
+// Wherever the power fails, an attach either finds the checksums whole at their place, or draws a new epoch.
 func TestInterruptedMoveOfChecksums(t *testing.T) {
 	const grown = sumsDisk + 64<<10
 	pages := bytes.Repeat([]byte("three pages "), checksum.BlockBytes/4)
@@ -46,7 +46,7 @@ func TestInterruptedMoveOfChecksums(t *testing.T) {
 					return err
 				case (plan == nil || plan.IsNew) && isDone:
 					return errors.New("the checksums are lost")
-				case plan == nil || plan.IsNew: // A torn superblock has no seal.
+				case plan == nil || plan.IsNew: // A torn superblock has no epoch.
 					return nil
 				}
 				found := make([]byte, len(pages))

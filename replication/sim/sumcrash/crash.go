@@ -81,7 +81,7 @@ func (l *life) crash() {
 	l.audit()
 }
 
-// stop takes the seal out of the superblock under load, as a resize does.
+// stop takes the epoch out of the superblock under load, as a resize does.
 func (l *life) stop() {
 	l.tracef("Stop")
 	l.Cover["a stop under load"]++
@@ -107,7 +107,7 @@ func (l *life) stop() {
 	}
 }
 
-// damageSums has an index or a page rot, or get what belongs to another region.
+// damageSums corrupts an index or a page, or overwrites it with what belongs to another region.
 func (l *life) damageSums() {
 	blockOf := func(n uint64, isPage bool) uint64 {
 		at := l.plan.Start + n/regionBlocks*indexSpacing*blockBytes

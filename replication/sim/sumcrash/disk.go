@@ -63,7 +63,7 @@ func (d *disk) sector(off uint64) *sector {
 	return &d.block(off / blockBytes).sectors[off%blockBytes/sectorBytes]
 }
 
-// read fills mem with what was written, and with the rot if showsRot is set.
+// read fills mem with what was written, and with the corruption if showsRot is set.
 func (d *disk) read(off uint64, mem []byte, showsRot bool) {
 	clear(mem)
 	for at := uint64(0); at < uint64(len(mem)); at += sectorBytes {

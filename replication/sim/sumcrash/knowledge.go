@@ -18,16 +18,16 @@ type knowledge struct {
 
 	isUnlisted    bool // It may have data although its entry is that of an empty block. So a Relearn may pass it by.
 	mayBeDisputed bool
-	wasRefused    bool // A second read has found rot since it was last written whole.
+	wasRefused    bool // A second read has found corruption since it was last written whole.
 	mayBeTainted  bool // A part of it was written after that, so it may fail its sum whatever it has.
-	hasParted     bool // It was written or served in doubt below this Guard, so a target's copy does not count.
-	isTold        bool // It was served in doubt below this Guard.
+	hasParted     bool // It was written or served unverified below this Guard, so a target's copy does not count.
+	isTold        bool // It was served unverified below this Guard.
 }
 
 // hasSum reports whether a block must have a sure sum.
 func (l *life) hasSum(n uint64) bool { return l.known[n].isRight && !l.mayBeHinted[n/pageBlocks] }
 
-// forget lets the Guard lose the entry of a block. Rot that reads as zeroes could fit a stale entry, so it ends.
+// forget lets the Guard lose the entry of a block. Corruption that reads as zeroes could fit a stale entry, so it ends.
 func (l *life) forget(n uint64) {
 	l.known[n].isRight, l.known[n].isStored = false, false
 	if b := l.disk.blocks[n]; b != nil && b.isRotten() && b.hasZeroRot {

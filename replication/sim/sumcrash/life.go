@@ -45,7 +45,7 @@ type life struct {
 	questions []*question
 	told      checksum.Request // The range of a call of ServedInDoubt, until its read has ended.
 
-	mayLoseSeal bool // The next attach has a cause to draw a new seal.
+	mayLoseSeal bool // The next attach has a cause to draw a new epoch.
 
 	plan   checksum.Plan
 	guard  *checksum.Guard

@@ -74,7 +74,7 @@ func (l *life) editMeta(edit func(*mdfile.File)) {
 	check("store the superblock", f.Store())
 }
 
-// readPlan makes the plan as an attach does. Only a life that has given a cause may get a new seal.
+// readPlan makes the plan as an attach does. Only a life that has given a cause may get a new epoch.
 func (l *life) readPlan() {
 	plan, err := l.openMeta().PlanSums(l.dice.Uint64())
 	switch check("plan the checksums", err); {
@@ -89,7 +89,7 @@ func (l *life) readPlan() {
 	l.plan, l.mayLoseSeal = *plan, plan.IsNew // The Guard has yet to write the label.
 }
 
-// letOthersWrite plays kernel DRBD, which erases the seal and knows nothing of checksums. It may let
+// letOthersWrite plays kernel DRBD, which erases the epoch and knows nothing of checksums. It may let
 // the volume grow over the area, which then has to get room elsewhere.
 func (l *life) letOthersWrite() {
 	l.tracef("another program writes")

@@ -12,7 +12,7 @@ func (l *life) drawGrowth() uint64 {
 	return []uint64{1, indexSpacing, 2 * indexSpacing, 1000, regionBlocks}[l.dice.IntN(5)]
 }
 
-// planFor returns a plan with a new seal for a disk of so many bytes.
+// planFor returns a plan with a new epoch for a disk of so many bytes.
 func (l *life) planFor(capacity uint64) checksum.Plan {
 	layout, err := md.DefaultShape(md.Internal, capacity, 1).Layout()
 	check("lay the meta data out", err)

@@ -20,7 +20,7 @@ const (
 	hasNoCopy     holding = iota // Its copy does not count.
 	hasVouched                   // It has the truth, and a sum.
 	hasUnvouched                 // It has the truth without a sum.
-	hasUnknownRot                // Its copy is rotten, and has no sum.
+	hasUnknownRot                // Its copy is corrupt, and has no sum.
 	hasKnownRot                  // Its copy fails its sum.
 	hasLaterWrite                // It is a target, and has a write that was never answered, with a sum.
 )
@@ -82,7 +82,7 @@ func (l *life) Prospect(d look.Doubt) (next look.Prospect) {
 		}
 		return those
 	}
-	// A disk learns rot as well on its own word. The life keeps rot away from a Relearn that may do so, but not from a read.
+	// A disk learns corruption as well on its own word. The life keeps corruption away from a Relearn that may do so, but not from a read.
 	next.Final = where(func(n uint64) bool { return l.isFinal && !l.isWantedBy(checksum.Read, n) })
 	for node, p := range l.peers {
 		if d.Asked&(1<<node) == 0 && next.Counts == 0 {

@@ -15,7 +15,7 @@ const (
 )
 
 // writeAs05 leaves a void index as after a crash, or an index without the later fields. To 0.5 a label with an open region
-// is none, so it would draw a new seal.
+// is none, so it would draw a new epoch.
 func (l *life) writeAs05() {
 	l.disk.read(l.plan.LabelAt(), l.buffer[:], false)
 	if l.mayLoseSeal || l.buffer[offFlags] > 1 {

@@ -214,7 +214,7 @@ func (l *life) Finish(id uint64, result checksum.Result) {
 	}
 }
 
-// learnsBlindly reports whether nothing can keep a request from learning what it reads. The life has no rot there: all good
+// learnsBlindly reports whether nothing can keep a request from learning what it reads. The life has no corruption there: all good
 // disks have agreed on the blocks of a request to Learn.
 func (l *life) learnsBlindly(r *request) bool {
 	return r.Kind == checksum.Learn || r.Kind == checksum.Relearn && l.isFinal
