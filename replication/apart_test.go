@@ -7,8 +7,7 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// apart is a Primary in sync whose meta data are on a device of their own, with
-// all slots of the activity log taken by extents that nobody uses.
+// apart returns a Primary in sync whose meta data are external. All slots of its activity log hold unused extents.
 func apart(t *testing.T) *rig {
 	r := newRig(t)
 	r.volatile, r.metaApart = true, true
@@ -27,9 +26,8 @@ func apart(t *testing.T) *rig {
 	return r
 }
 
-// TestEvictionFlushesDataApart: what makes external meta data stable does not
-// reach the cache of the data device. Extents were flushed before they leave the
-// activity log.
+// A flush of external meta data does not reach the cache of the data device. So that device is flushed before an extent
+// leaves the activity log.
 func TestEvictionFlushesDataApart(t *testing.T) {
 	r := apart(t)
 	r.holdMeta = true
@@ -47,7 +45,7 @@ func TestEvictionFlushesDataApart(t *testing.T) {
 	}
 }
 
-// TestFailedFlushEvictsNothing: without the flush there is no transaction.
+// If that flush fails, the transaction is not written.
 func TestFailedFlushEvictsNothing(t *testing.T) {
 	r := apart(t)
 	r.holdDisk = func(io DiskIO) bool { return io.Op == OpFlush }
@@ -63,7 +61,7 @@ func TestFailedFlushEvictsNothing(t *testing.T) {
 	}
 }
 
-// TestDemotionFlushesDataApart is the same for the end of the activity log.
+// A demotion also flushes the data device, because it retires the activity log.
 func TestDemotionFlushesDataApart(t *testing.T) {
 	r := apart(t)
 	r.holdMeta = true

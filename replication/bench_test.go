@@ -11,8 +11,8 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// twin is one of several cores that are joined by the shortest possible shell: what
-// one wants is done by the next round, without copying or allocating.
+// twin is one of several cores that are joined by a minimal shell. The shell carries out each effect by the next round,
+// without copying or allocating.
 type twin struct {
 	c       *Core
 	peer    *twin // The core at the other end of the first connection.
@@ -83,8 +83,7 @@ func (t *twin) add(ev Event, p wire.Packet) {
 	t.packets = append(t.packets, p)
 }
 
-// round lets a core see what happened and does what it wants. It returns false
-// if there was nothing.
+// round delivers the pending events to a core and carries out its effects. It returns false if there were none.
 func (t *twin) round() bool {
 	if len(t.events) == 0 {
 		return false
@@ -147,7 +146,7 @@ func run(a, b *twin) {
 	}
 }
 
-// load has depth requests in flight until n were answered.
+// load keeps depth requests in flight until n have been answered.
 func (t *twin) load(n, depth int, op Op, spread uint64) {
 	t.free = t.free[:0]
 	for i := range depth {
@@ -179,8 +178,7 @@ func (t *twin) load(n, depth int, op Op, spread uint64) {
 	}
 }
 
-// A replicated write costs no allocation on either node, once everything has
-// been in use.
+// A replicated write allocates nothing on either node, once the pools are warm.
 func TestWriteAllocatesNothing(t *testing.T) {
 	for _, proto := range []Protocol{ProtocolA, ProtocolB, ProtocolC} {
 		net := DefaultNetConf()
@@ -237,5 +235,5 @@ func BenchmarkRead(b *testing.B) {
 	t.load(b.N, 32, OpRead, 65536)
 }
 
-// benchSum is the digest of everything.
+// benchDigest is the digest that every read returns.
 var benchSum = []byte{1, 2, 3, 4}

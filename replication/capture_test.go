@@ -12,9 +12,9 @@ import (
 	"github.com/urbd/urbd/transport/wire/wiretest"
 )
 
-// The session of two 8.4.11 kernels, a and b, from the first connect to the end of
-// the first resync. A core takes the place of one of them: it is given what the
-// other one sent, and has to send what the real one did.
+// These tests replay a captured session of two 8.4.11 kernels, a and b, from the first connect to the end of the first
+// resync. A core takes the place of one kernel. It gets the packets that the other one sent, and has to send what the
+// replaced kernel did.
 func TestCapture_InTheKernelsPlace(t *testing.T) {
 	for _, self := range []byte{'a', 'b'} {
 		t.Run(string(self), func(t *testing.T) {
@@ -178,7 +178,7 @@ func newReplay(t *testing.T, self byte) *replay {
 	return r
 }
 
-// packetOf is the next packet of the session.
+// packetOf plays the next packet of the session.
 func (r *replay) packetOf(k captured) {
 	r.until(k.at+1e9, func() bool { return false })
 	switch k.Code {
@@ -200,8 +200,8 @@ func (r *replay) packetOf(k captured) {
 	r.collect()
 }
 
-// newLink is a new pair of streams: the second after a, Primary, disconnected and
-// wrote 128 KiB.
+// newLink starts a new pair of streams. The session has a second pair, after the Primary a has disconnected and written
+// 128 KiB.
 func (r *replay) newLink() {
 	r.links++
 	switch {
@@ -221,8 +221,8 @@ func (r *replay) write(op Op, sector unit.Sector, bytes uint32) {
 	r.request(op, r.tag, sector, bytes)
 }
 
-// ours are the parts of a resync that a target does in its own way: it asks for
-// data instead of comparing digests, and in other pieces.
+// ours recognises the packets in which our resync target differs from the kernel's: it asks for data instead of
+// comparing digests, and in other pieces.
 func ours(c wire.Code) bool {
 	switch c {
 	case wire.PCSumRSRequest, wire.PRSDataRequest, wire.PRSDataReply, wire.PRSIsInSync, wire.PRSWriteAck:
@@ -231,12 +231,12 @@ func ours(c wire.Code) bool {
 	return false
 }
 
-// hint are packets that don't matter.
+// hint recognises the packets that are not compared.
 func hint(c wire.Code) bool {
 	return c == wire.PUnplugRemote || c == wire.PPing || c == wire.PPingAck
 }
 
-// sends is a packet that the kernel sent, and the core is to send.
+// sends checks that the core sends a packet that the replaced kernel sent.
 func (r *replay) sends(k captured) {
 	if hint(k.Code) || r.self == 'b' && ours(k.Code) {
 		return
@@ -287,7 +287,7 @@ func (r *replay) wanted(s wire.Stream) (n int) {
 	return n
 }
 
-// receives is a packet of the other kernel.
+// receives gives the core a packet of the other kernel.
 func (r *replay) receives(k captured) {
 	if k.Code == wire.PPingAck || r.self == 'b' && ours(k.Code) {
 		return // answered by the rig, and by collect
@@ -299,7 +299,7 @@ func (r *replay) receives(k captured) {
 	before := len(r.on(wire.Data))
 	r.packet(k.stream, p)
 	if p.UUIDs != nil && p.UUIDs.Flags&8 != 0 {
-		// The kernel keeps to itself that its disk is UpToDate now, we tell so.
+		// The kernel does not report that its disk is UpToDate now, but we do.
 		for _, o := range r.on(wire.Data)[before:] {
 			if o.Code == wire.PState {
 				r.want = append(r.want, captured{at: k.at, from: r.self, stream: wire.Data, Packet: *o})
@@ -331,7 +331,7 @@ func (r *replay) translate(p *wire.Packet) {
 	}
 }
 
-// collect answers requests of a target, as a source that has all data.
+// collect answers a target's requests, as a source would that has all data.
 func (r *replay) collect() {
 	for ; r.seen < len(r.sent); r.seen++ {
 		if k := r.sent[r.seen].Packet; k.Code == wire.PRSDataRequest && r.self == 'b' {
@@ -356,7 +356,7 @@ func (r *replay) until(at int64, done func() bool) {
 	}
 }
 
-// end checks that nothing else was sent, and what came of it.
+// end checks that nothing else was sent, and that the final states are right.
 func (r *replay) end() {
 	for _, s := range []wire.Stream{wire.Data, wire.Control} {
 		if sent, want := r.on(s), r.wanted(s); len(sent) != want {
@@ -402,8 +402,8 @@ func (r *replay) same(k *captured, p *wire.Packet) {
 	}
 }
 
-// sameID tells whether two generations are the same, each in its session: b is
-// told the kernel's, a makes its own.
+// sameID reports whether two UUIDs name the same generation, each in its own session. b gets the kernel's UUIDs, and a
+// draws its own.
 func (r *replay) sameID(theirs, mine uint64) bool {
 	if theirs <= 4 || r.self == 'b' {
 		return theirs == mine

@@ -15,8 +15,8 @@ type noMemory struct{}
 func (noMemory) Take(bool) []uint64 { return nil }
 func (noMemory) Give([]uint64)      {}
 
-// starve gives the volume a bitmap that has the first bits set toward the peer, and no leaf left:
-// a slot that nobody uses has the only one.
+// starve gives the volume a bitmap that has the first bits set toward the peer, and is out of memory: an unused slot
+// holds the only leaf.
 func (r *rig) starve(bits unit.Bit) {
 	b := bitmap.NewSparse(rigBits, 2, bitmap.Options{Memory: noMemory{}, SegmentLeaves: 1})
 	b.Set(1, 0, 1)

@@ -14,12 +14,12 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file gives our disk and those of the peers the states that the rules of a cluster call for. It collects
-// the facts; the decisions are in package cluster.
+// This file evaluates the states of our disk and of the peers' disks in a cluster. It collects the facts, and package
+// cluster makes the decisions.
 
-// followWriters tracks which Primaries write to us. A Primary that has stopped still counts until all its
-// writes are on stable storage, and are marked toward the nodes that lack them. Until then our stamp claims
-// more than the disk is sure to have.
+// followWriters tracks which Primaries write to us. A Primary that has stopped still counts as a writer until all its
+// writes are on stable storage, and are marked toward the nodes that lack them. Until then our stamp counts writes that
+// the disk could still lose.
 func (d *Device) followWriters() {
 	pl := &d.place
 	pl.writers |= d.leaders()
@@ -43,7 +43,7 @@ func (d *Device) followWriters() {
 		pl.joinedBesideTwo = false
 		if pl.mayHaveFailedWrite != 0 && pl.writers == 0 && !pl.leads {
 			pl.mayHaveFailedWrite = 0
-			d.restamp(pl.stamp.Rank) // The target of a resync from us must not pass for a disk that has the write.
+			d.restamp(pl.stamp.Rank) // A peer that we resync must not look equal to a disk that has the failed write.
 		}
 		d.leapPastOtherWriter()
 		d.updateFlags()
@@ -56,7 +56,7 @@ func (d *Device) followWriters() {
 	d.store.FlushData(rested)
 }
 
-// restsFrom reports whether all writes that came from the given nodes are done and no longer pending.
+// hasDrainedWritesOf reports whether all writes from the given nodes have completed, and have had their P_PEER_ACK.
 func (c *Core) restsFrom(set nodes.Set) bool {
 	for _, n := range c.connections() {
 		if n != nil && set.Has(int(n.peer)) && (n.orphans > 0 || n.got.first < len(n.got.list)) {
@@ -66,7 +66,7 @@ func (c *Core) restsFrom(set nodes.Set) bool {
 	return true
 }
 
-// judgeDisk moves the disk of a Secondary between Outdated, Consistent and UpToDate.
+// evaluateDisk moves the disk of a Secondary between Outdated, Consistent and UpToDate (rule 21).
 func (d *Device) judgeDisk() {
 	pl := &d.place
 	from := d.source()
@@ -86,8 +86,8 @@ func (d *Device) judgeDisk() {
 	})
 }
 
-// verdict returns the state that our disk should have. If the disk is equal to one that takes precedence, it adopts
-// that disk's stamp.
+// verdict returns the state that our disk should have. As a side effect it updates whether the disk follows a Primary,
+// and adopts the stamp of an equal disk that takes precedence.
 func (d *Device) verdict() cluster.Verdict {
 	c, pl := d.c, &d.place
 	followed := pl.follows
@@ -119,8 +119,9 @@ func (d *Device) verdict() cluster.Verdict {
 	return v
 }
 
-// primaryToFollow returns the Primary whose data our disk has to have, or nil. Of two Primaries, one with a good
-// disk goes first. The other may have taken its stamp from our disk, which would prove nothing (rule 27).
+// primaryToFollow returns the Primary whose data our disk must match, or nil. Of two Primaries it prefers one with an
+// UpToDate disk. A diskless Primary may have taken its stamp from our disk, so equal stamps would prove nothing (rule
+// 27).
 func (d *Device) primaryToFollow() *PeerDevice {
 	if p := d.directLeader(); p != nil {
 		return p
@@ -133,7 +134,8 @@ func (d *Device) primaryToFollow() *PeerDevice {
 	return nil
 }
 
-// asOurPrimary describes how our disk relates to the peer, which is a Primary with the standing leader.
+// asOurPrimary describes how our disk relates to the peer, which is a Primary. leader is the peer's status report, and
+// followed says whether our disk has followed a Primary so far.
 func (p *PeerDevice) asOurPrimary(leader *standing.Standing, followed bool) cluster.Primary {
 	d := p.dev
 	same := uuid.Same(leader.Shown, d.lineage.Current())
@@ -148,8 +150,8 @@ func (p *PeerDevice) asOurPrimary(leader *standing.Standing, followed bool) clus
 	}
 }
 
-// superseded reports whether a peer has a newer generation than ours, or is the informant of one. A peer that
-// merely got our own Primary's new generation before us does not count.
+// superseded reports whether a peer has a newer generation than ours, or knows of one. A peer that has merely received
+// our own Primary's new generation before us does not count.
 func (d *Device) superseded() bool {
 	if d.knowsOfNewer(d.lineage.Current()) {
 		return true
@@ -157,7 +159,7 @@ func (d *Device) superseded() bool {
 	for p := range d.members() {
 		theirs := p.peerStanding()
 		if theirs.Disk == state.Inconsistent && d.isRecordedSuccessor(theirs.Gen, d.lineage.Current()) {
-			continue // Our disk is current, and may be the last whole one; see leaveUnusedGeneration.
+			continue // Our disk is current, and may be the last consistent one; see leaveUnusedGeneration.
 		}
 		if kin, _ := p.kin(); kin == uuid9.Older && !(p.sharesWriter(&theirs) && (theirs.Is(standing.Follows) || d.isNext(theirs.Gen))) {
 			return true
@@ -205,7 +207,8 @@ func (d *Device) takeStamp(s standing.Stamp) {
 	d.setStamp(s)
 }
 
-// verdictAtRest returns the verdict when we know of no Primary that has data.
+// verdictWithoutPrimary returns the state that our disk should have when we know of no Primary that has data. It
+// compares our status report with that of each peer.
 func (d *Device) verdictAtRest() cluster.Verdict {
 	survey := cluster.Survey{Current: d.disk > state.Outdated && d.place.knownCurrent || d.seesAll(), Behind: d.awaitsKernel()}
 	for p := range d.members() {
@@ -228,9 +231,10 @@ func (d *Device) verdictAtRest() cluster.Verdict {
 	return survey.Verdict(d.disk)
 }
 
-// recordKnowsAllWrites reports whether a disk that the record calls current is proven to lack nothing. That takes the
-// word of most voters. Under a fencing policy it also takes the last Primary or a good disk, because that Primary may
-// have ended the record alone. Without a record there is no such proof, and the disks in sight decide.
+// recordKnowsAllWrites reports whether a disk that the record calls current is proven to have every answered write. The
+// proof needs a connected majority of the voters. Under a fencing policy it also needs the last Primary or an UpToDate
+// disk, because that Primary may have ended the record alone. Without a record the result is true, and the connected
+// disks decide.
 func (d *Device) recordKnowsAllWrites() bool {
 	if !d.recorded() {
 		return true
@@ -242,8 +246,8 @@ func (d *Device) recordKnowsAllWrites() bool {
 }
 
 // saysItIsInUse reports whether the peer itself says that it is Primary, or is resuming as Primary after a restart.
-// Connection.role alone does not tell that, because it is also Primary for a peer whose promotion we have agreed to
-// and which is going to fail.
+// Connection.role is not enough: it is also Primary for a peer whose promotion we have agreed to, and that promotion
+// may still fail.
 func (p *PeerDevice) saysItIsInUse() bool {
 	return p.conn.role == state.Primary && (!p.conn.sendsStandings() || state.Role(p.exchange().last.Role()) == state.Primary)
 }
@@ -258,8 +262,8 @@ func (d *Device) seesAll() bool {
 	return (d.c.peersConfigured() > 1 || d.anyMember((*PeerDevice).hasOnlyUs)) && !d.knowsOfUnconfiguredDisk()
 }
 
-// knowsOfUnconfiguredDisk reports whether a node that is not configured has a disk. v08 meta data do not remember such
-// a node. But there has to be one if the record names data that the only configured disk lacks.
+// knowsOfUnconfiguredDisk reports whether a node outside our configuration has a disk. v08 meta data do not remember
+// such a node. With them we infer it, if the record names a generation that the only configured disk lacks.
 func (d *Device) knowsOfUnconfiguredDisk() bool {
 	if d.store.Version() != md.V08 {
 		return len(d.unconfigured()) > 0
@@ -269,8 +273,8 @@ func (d *Device) knowsOfUnconfiguredDisk() bool {
 		!slices.ContainsFunc(d.peerDevices(), hasDisk)
 }
 
-// hasOnlyUs reports whether the peer knows no node but us. A kernel does not say so, so we go by the nodes
-// that transactions have reached.
+// hasOnlyUs reports whether we are the peer's only peer. A kernel does not report that, so we go by the nodes that
+// transactions have reached.
 func (p *PeerDevice) hasOnlyUs() bool {
 	if p.conn.sendsStandings() {
 		return p.exchange().heard.Is(standing.Lone)
@@ -278,8 +282,8 @@ func (p *PeerDevice) hasOnlyUs() bool {
 	return p.dev.c.cluster.reached&^(p.conn.node()|p.dev.c.self()) == 0
 }
 
-// judgePeer updates the state of the peer's disk to our view of it, or breaks the connection if the data of
-// both nodes conflict.
+// evaluatePeerDisk updates our state for the peer's disk, or breaks the connection if the data of the two nodes
+// conflict (rule 22).
 func (p *PeerDevice) judgePeer() {
 	if why := p.rivals(); why != "" {
 		p.conn.connectAnew(why)
@@ -290,13 +294,14 @@ func (p *PeerDevice) judgePeer() {
 	}
 }
 
-// view returns the state of the peer's disk from our point of view.
+// evaluatedDisk returns the state that we assign to the peer's disk. It can be worse than the state that the peer
+// reports.
 func (p *PeerDevice) view() state.Disk {
 	d, w, theirs := p.dev, p.exchange(), p.peerStanding()
 	answered := p.conn.sendsStandings() && !p.silent()
 	follows := answered && theirs.Is(standing.Follows) && theirs.Writers&d.c.self() != 0
 	if p.conn.decidesResyncsItself() {
-		// A disk that choose passes over must not serve us either, or writes would be answered without a new generation.
+		// A disk that chooseData skips must not serve us either, or writes would be answered without a new generation.
 		isPassedOver := !d.place.leads && d.c.anyUnreachable(theirs.Writers)
 		follows = w.kernel.Resync != kernelpeer.ToPeer && !isPassedOver
 	}
@@ -328,7 +333,7 @@ func (p *PeerDevice) behindOthers(theirs *standing.Standing) bool {
 	return kin == uuid9.Newer
 }
 
-// rivals returns the reason why the data of both nodes conflict, or "" if they do not.
+// conflictReason returns the reason why the data of the two nodes conflict, or "" if they do not.
 func (p *PeerDevice) rivals() string {
 	d, theirs := p.dev, p.peerStanding()
 	kin, _ := p.kin()

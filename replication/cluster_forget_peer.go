@@ -76,9 +76,9 @@ func (d *Device) forgetPeer(node uint8, then func(ok bool)) {
 	})
 }
 
-// partFromForgottenPeer drops the bitmap UUID toward the forgotten peer of a pair. That peer may have our
-// generation, from a resync whose end we have missed. Without the bitmap UUID only a new generation can show that
-// the peer lacks writes, so a generation begins if the peer may lack some.
+// divergeFromForgottenPeer drops the bitmap UUID toward the forgotten peer of a pair, and begins a new generation if
+// that peer may lack writes. The peer may have our generation, from a resync whose end we have missed. Without the
+// bitmap UUID, only a new generation can show that it is behind.
 func (d *Device) partFromForgottenPeer(hadMarks bool) {
 	if d.c.isCluster() || d.lineage.Toward(-1).Bitmap == 0 {
 		return

@@ -12,10 +12,9 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file handles what a peer in a cluster tells us about a volume: its standing, its generations and its
-// state.
+// This file handles what a peer in a cluster tells us about a volume: its status report, its generations and its state.
 
-// onStanding stores a P_STANDING until the P_STATE that follows it arrives.
+// onStatusReport stores a P_PEER_REPORT until the P_STATE that follows it arrives.
 func (c *Core) onStanding(n *Connection, p *PeerDevice, ev *Event) error {
 	if p == nil || !n.sendsStandings() {
 		return fmt.Errorf("it was not agreed on, or is of no volume")
@@ -31,8 +30,8 @@ func (c *Core) onStanding(n *Connection, p *PeerDevice, ev *Event) error {
 	return err
 }
 
-// hearStanding puts the stored P_STANDING and generations into effect. If we follow a Primary that has begun
-// a new generation, we move on to that generation.
+// hearStatusReport puts the stored status report and generations into effect. If we follow a Primary that has begun a
+// new generation, we move on to that generation.
 func (p *PeerDevice) hearStanding() {
 	w := p.exchange()
 	if w.nextSaid != nil {
@@ -59,7 +58,7 @@ func (p *PeerDevice) hearStanding() {
 	}
 }
 
-// hearLeader handles the standing of a Primary that has data. was is the peer's previous standing.
+// hearLeader handles the status report of a Primary that has data. was is the peer's previous report.
 func (p *PeerDevice) hearLeader(was, is *standing.Standing) {
 	w := p.exchange()
 	p.ledBesideAnother = is.TwoWrite()
@@ -268,8 +267,8 @@ func (p *PeerDevice) handshakeOutcome(disk state.Disk, role state.Role) uuid.Out
 	return uuid9.Meet(link, &w.told, w.said, &in)
 }
 
-// noteWhoGivesWay notes which node gives way when a policy or an administrator has resolved a split brain, or has
-// overruled the order of the generations.
+// noteWhoGivesWay records which node discards its generation when a policy or an administrator has resolved a split
+// brain, or has overruled the order of the generations.
 func (p *PeerDevice) noteWhoGivesWay(role state.Role) {
 	d, w := p.dev, p.exchange()
 	disk, err := p.peerDiskOf(w.claimedDisk.To84())
@@ -304,9 +303,9 @@ func (p *PeerDevice) noteWhoGivesWay(role state.Role) {
 	d.c.helpers(out.Helpers, d, p.conn)
 }
 
-// expireDiscards ends connect --discard-my-data toward the peers that have not joined since. It is called when our
-// disk has got the data with which the cluster goes on. The administrator has not given up these new data, and a
-// peer that was away would overwrite them with older ones.
+// expireDiscards cancels connect --discard-my-data toward the peers that have not joined since that command. It is
+// called when our disk has received the cluster's current data. The administrator gave up the old data, not these, and
+// a peer that was away would overwrite them with older ones.
 func (c *Core) expireDiscards() {
 	for _, n := range c.connections() {
 		if n == nil || !n.discardOnce {
@@ -344,15 +343,15 @@ func (d *Device) endNegotiation() {
 	d.c.request("attach", func(s *resource.State) { d.of(s).Move(min(d.negotiated, state.Consistent)) })
 }
 
-// attachAwaitsStoredDisk reports whether a consistent disk that a Primary is attaching has to stay Negotiating
-// until a peer has stored that its own disk is UpToDate. Our disk is going to become Inconsistent, and a power cut
-// before then would leave no good disk.
+// attachAwaitsStoredDisk reports whether a consistent disk that a Primary is attaching must stay Negotiating until some
+// peer has stored that its own disk is UpToDate. Our disk is about to become Inconsistent, and a power cut before the
+// peer's store would leave no good disk (promise 3).
 //
-// An invalidate waits in the same way, and so does the promotion of a node whose disk is whole but not UpToDate. While
-// an invalidate waits, its disk cannot be the source for another invalidate, and its node refuses a resize and an
-// unforced detach of other disks, because each of those could take the other good disk away (promise 3). A detach does
-// not wait, because its disk stays whole. Neither does a Primary that resumes after its daemon was replaced, or a disk
-// that grows outside a transaction.
+// An invalidate waits for the same reason, and so does the promotion of a node whose disk is consistent but not
+// UpToDate. While an invalidate waits, its disk cannot be the source for another invalidate, and its node refuses a
+// resize and an unforced detach of other disks, because each of those could take the other good disk away. A detach
+// does not wait, because its disk stays consistent. Neither does a Primary that resumes after its daemon was replaced,
+// or a disk that grows outside a transaction.
 func (d *Device) attachAwaitsStoredDisk() bool {
 	return d.disk == state.Negotiating && d.c.role == state.Primary && d.negotiated > state.Inconsistent && d.goodPeersAreUnstored()
 }

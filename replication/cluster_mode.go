@@ -10,36 +10,36 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file changes a resource between the rules of a pair and those of a cluster, and hands events to the code of the
-// present regime. Shared code that differs between the two asks isCluster.
+// This file switches a resource between its two modes, pair and cluster, and hands events to the code of the present
+// mode. Shared code that differs between the two calls isCluster.
 //
-// A pair decides when its two nodes meet, as DRBD does. A resource is a cluster if it has more than two
-// nodes, quorum, or disks of day 0. There nothing is decided by a meeting: each node tells its peers where it
-// stands, and after every change it looks at all of them and does what is due. These are the differences:
+// A pair decides everything in the handshake of its two nodes, as DRBD does. A resource is a cluster if it has more
+// than two nodes, quorum, or disks of day 0. In a cluster each node sends its peers a status report, and after every
+// change evaluates all reports and does what is due. These are the differences:
 //
 //   - Writes. In a cluster a write may go to third nodes, which may do two writes in another order, and share the
-//     writer's epochs. Each node learns who has a write: a Secondary keeps it in its activity log until P_PEER_ACK, and
-//     marks it if the Primary is lost first. In a pair the Primary alone keeps track of what differs.
-//   - Requests. In a cluster a request that no disk could finish goes back to the door, and starts again with the peers
-//     that are there then. A pair keeps it in the transfer log for its only peer.
+//     writer's epochs. Each node learns who has a write: a Secondary keeps it in its activity log until P_PEER_ACK,
+//     and marks it if the Primary is lost first. In a pair the Primary alone tracks the differences.
+//   - Requests. In a cluster a request that no disk could finish returns to the admission queue, and starts again
+//     with the peers that are connected then. A pair keeps it in the transfer log for its only peer.
 //   - Generations. A pair begins one at the event that cuts the peer off, or when I/O is resumed. In a cluster the
-//     Primary asks its peers first, and holds writes until all followers have stored it, because other nodes might go on
-//     without it. Its rules choose the generation that applications see. The bitmap UUID toward a node is kept up to
-//     date also while that node is not configured.
-//   - Disk states. In a cluster they follow from the standings of all nodes, so they may change some time after their
-//     cause, and no node takes a peer's disk state on trust. Stamps tell disks of one generation apart. A pair has only
-//     generations and the flags of the handshake for that.
-//   - Resyncs. In a cluster a resync is offered whenever the standings call for one, and only its target ends it. A disk
-//     may get its resync from one node and its writes from another, so a peer need not know our bits toward it, and a
-//     resync block may be older than a write. A pair chooses only in the sync handshake. It gives every difference a
-//     bitmap UUID, connects anew if something has changed that the handshake did not see, and either node may leave a
-//     resync.
-//   - Transactions. In a cluster they reach nodes that are not our peers, and tell those who is Primary. A pair can repair
-//     a failed transaction by connecting anew.
-//   - Absent nodes. A cluster remembers a node that left Outdated as excused, apart from the state of its disk. Only a
-//     pledge on stable storage makes that safe.
-//   - Sizes and clients. In a cluster a volume's size depends on more nodes than the one that we have just heard from. A
-//     peer may show a disk before our configuration gives it one, because nodes are adjusted in any order.
+//     Primary asks its peers first, and holds writes until all followers have stored the generation, because other
+//     nodes might go on without it. The cluster's rules choose the generation that applications see. The bitmap UUID
+//     toward a node is kept up to date also while that node is not configured.
+//   - Disk states. In a cluster they follow from the status reports of all nodes, so they may change some time after
+//     their cause, and no node simply believes a peer's disk state. Stamps tell disks of one generation apart.
+//     A pair has only generations and the flags of the handshake for that.
+//   - Resyncs. In a cluster a resync is offered whenever the status reports call for one, and only its target ends
+//     it. A disk may get its resync from one node and its writes from another, so a peer need not know our bits
+//     toward it, and a resync block may be older than a write. A pair chooses only in the sync handshake. It gives
+//     every difference a bitmap UUID, reconnects if something has changed that the handshake did not see, and either
+//     node may leave a resync.
+//   - Transactions. In a cluster they reach nodes that are not our peers, and tell those nodes who is Primary.
+//     A pair can recover from a failed transaction by reconnecting.
+//   - Absent nodes. A cluster excludes a node that has left as Outdated from the count of quorum, and remembers that
+//     separately from the state of its disk. That is safe only because the node has persisted Outdated first.
+//   - Sizes and clients. In a cluster a volume's size depends on more nodes than the one that we have just heard from.
+//     A peer may show a disk before our configuration gives it one, because nodes are adjusted in any order.
 
 // considerCluster makes the resource a cluster if it has something that the rules of a pair cannot handle: a
 // third node, quorum, or disks of day 0.
@@ -84,8 +84,8 @@ func (c *Core) becomeCluster() {
 	c.markRulesDue()
 }
 
-// outgrowPair makes the resource a cluster once it has two peers. It reconnects each connection that was
-// begun for a pair and has agreed on a level below 110, or still may.
+// upgradePair makes the resource a cluster once it has two peers. It reconnects each connection that was begun for a
+// pair and has agreed on a protocol level below 110, or still may.
 func (c *Core) outgrowPair() {
 	if c.peersConfigured() < 2 {
 		return
@@ -126,7 +126,7 @@ func (c *Core) becomePair() bool {
 	return true
 }
 
-// The functions from here on hand an event to the code of the present regime.
+// The functions from here on hand an event to the code of the present mode.
 
 // afterByRegime handles a change in the state of a peer device or its connection. A pair acts on the change at once.
 // A cluster only notes what the change means, and acts when its rules run.
@@ -159,8 +159,8 @@ func (p *PeerDevice) connectCommitted(w wire.StateWord) error {
 	return err
 }
 
-// stateArrived takes a later P_STATE in DRBD 9's dialect. A pair believes the peer's disk state, and a cluster
-// takes it for a claim that the rules judge.
+// stateArrived handles a later P_STATE in DRBD 9's dialect. A pair believes the peer's disk state. A cluster treats it
+// as a claim that its rules evaluate.
 func (p *PeerDevice) stateArrived(w wire.StateWord) error {
 	if p.dev.c.cluster.active {
 		return p.onMemberState(w)
@@ -168,8 +168,8 @@ func (p *PeerDevice) stateArrived(w wire.StateWord) error {
 	return p.onPairState9(w)
 }
 
-// generationsArrived takes a P_UUIDS110. A pair adopts a new generation of its Primary from this packet. In a
-// cluster the standing that follows decides that.
+// generationsArrived takes a P_UUIDS110. A pair adopts a new generation of its Primary from this packet. In a cluster
+// the status report that follows decides that.
 func (p *PeerDevice) generationsArrived(u *wire.UUIDs110, said *uuid9.Said, as84 uuid.Announced) {
 	if p.dev.c.cluster.active {
 		p.hearGenerations(u, said, as84)
@@ -178,8 +178,8 @@ func (p *PeerDevice) generationsArrived(u *wire.UUIDs110, said *uuid9.Said, as84
 	}
 }
 
-// exposedGenerationArrived takes a P_CURRENT_UUID. In a cluster it matters only from a peer without a standing,
-// because a standing says the same.
+// exposedGenerationArrived takes a P_CURRENT_UUID. In a cluster it matters only from a peer without a status report,
+// because a status report says the same.
 func (p *PeerDevice) exposedGenerationArrived(gen uint64, weak nodes.Set) {
 	switch {
 	case !p.dev.c.cluster.active:
@@ -231,7 +231,8 @@ func (c *Core) countsVotes() bool {
 // can have a record.
 func (c *Core) countsMajority() bool { return c.cluster.active && c.wantsRecord() }
 
-// isCluster reports whether the resource follows the rules of a cluster. The top of this file says what follows from that.
+// isCluster reports whether the resource follows the rules of a cluster. The top of this file lists the differences
+// from a pair.
 func (c *Core) isCluster() bool { return c.cluster.active }
 
 // isUrbdPair reports whether two urbd nodes form a pair. They then behave at every protocol level as they do

@@ -25,14 +25,14 @@ type ownWrites struct {
 	first int
 	next  int // The index of the write that is likely to finish next.
 
-	heldUpTo  uint64 // The dagtag of our last write when putOffPeerAcks last looked.
+	heldUpTo  uint64 // The dagtag of our last write when putOffPeerAcks last ran.
 	heldUntil int64  // When peer-ack-delay has passed since that write.
 }
 
 type ownWrite struct {
 	dagtag uint64
 	has    nodes.Set
-	void   nodes.Set // Nodes whose disks have gone since the write. Other disks may have taken their place.
+	void   nodes.Set // Nodes that have lost their disk since the write. They may have another disk by now.
 	vol    uint16
 	done   bool
 }
@@ -79,10 +79,10 @@ func (c *Core) noteWhoHasWrite(r *Request) {
 	}
 }
 
-// putOffPeerAcks puts the P_PEER_ACK for the finished writes off, and reports whether it did. A cluster sends it at once
-// unless an administrator has raised peer-ack-delay. The packet then waits until nothing has been written for
-// that long, or until peer-ack-window is full. It never waits if a demotion, a resync or a second Primary
-// depends on it.
+// putOffPeerAcks delays the P_PEER_ACK for the finished writes, and reports whether it did. A cluster sends that packet
+// at once unless an administrator has raised peer-ack-delay. The packet then waits until nothing has been written for
+// that long, or until peer-ack-window is full. It never waits if a demotion, a resync or a second Primary depends on
+// it.
 func (c *Core) putOffPeerAcks() bool {
 	q, opts := &c.own, &c.cfg.Options
 	delay := int64(opts.PeerAckDelay) * 1e6
@@ -181,7 +181,7 @@ func (c *Core) ackPeer9(n *Connection, first int32, count uint32) {
 	n.peerAck(k.Nodes, k.Dagtag)
 }
 
-// This part is the side of a node that gets the writes.
+// This part runs on the nodes that receive the writes.
 
 // gotWrites lists the writes that we got from a peer, and for which no P_PEER_ACK has said who else has
 // them.
@@ -240,8 +240,8 @@ func (p *PeerDevice) notePeerWrite(r *peerReq) {
 	}
 }
 
-// namedSecondWriter reports whether the peer's last standing named another writer besides itself. That writer may
-// have stopped since, but the position in that standing does not include its writes.
+// namedSecondWriter reports whether the peer's last status report named another writer besides itself. That writer may
+// have stopped since, but the position in that status report does not include its writes.
 func (p *PeerDevice) namedSecondWriter() bool {
 	return p.conn.sendsStandings() && p.exchange().heard.Writers&^p.conn.node() != 0
 }
@@ -256,8 +256,8 @@ func (p *PeerDevice) advancePeerPosition(sectors unit.Sector) {
 	}
 }
 
-// continues reports whether r is the very next write for the data on our disk. That is so for a write that was
-// already on its way when we ceased to follow its Primary.
+// continues reports whether r is the very next write for the data on our disk. That is the case for a write that was
+// already in flight when we stopped following its Primary.
 func (p *PeerDevice) continues(r *peerReq, at uint64) bool {
 	before := p.peerStanding().Stamp
 	before.At = at - 1
@@ -290,8 +290,9 @@ func (n *Connection) notePeerWriteDone(r *peerReq, ok bool) {
 	}
 }
 
-// noteGapInWrites is called when our disk has failed a write of the peer. A resync then goes by the rules for a disk
-// that gets the peer's writes only from now on: no earlier write clears a bit, and the source must have them all.
+// noteGapInWrites is called when our disk has failed a write of the peer. A later resync then treats the disk like one
+// that receives the peer's writes only from now on: no earlier write clears a bit, and the source must have all earlier
+// writes.
 func (p *PeerDevice) noteGapInWrites() {
 	p.dev.noteEarlyWrites()
 	p.askFlushAgain()

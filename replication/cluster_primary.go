@@ -11,15 +11,16 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file has the Primary of a cluster announce which data its applications see, whether those are on its
-// own disk or on a peer's. The other nodes follow it if they have the same data.
+// This file has the Primary of a cluster choose and announce the data that its applications see (rule 19). Those data
+// may be on its own disk or on a peer's. A Primary that has announced data is called a leader, and the nodes with the
+// same data follow it.
 
-// answerPatience is how long requests wait for a peer's standing, in ns, if no time-out is configured for the
-// peer's acks.
+// defaultAnswerTimeout is how long requests wait for a peer's status report, in ns, if the option timeout or ko-count
+// is 0.
 const answerPatience = 60e9
 
-// lead keeps the data that applications see in step with the disks that have them, and lets requests go on
-// once that is decided.
+// runPrimaryRules chooses and announces the data that a Primary's applications see, and admits requests again once all
+// peers have answered. On a node that has been demoted it ends the leadership.
 func (d *Device) lead() {
 	pl := &d.place
 	if d.c.role != state.Primary {
@@ -71,8 +72,8 @@ func (d *Device) lead() {
 	}
 }
 
-// judgeOwnDisk resolves a Primary's Outdated or Consistent disk. The disk becomes UpToDate if it is the one
-// with the data that applications see, and otherwise Inconsistent, so that it gets a resync.
+// evaluateOwnDisk resolves a Primary's Outdated or Consistent disk. The disk becomes UpToDate if it has the data that
+// applications see. Otherwise it becomes Inconsistent, so that it gets a resync.
 func (d *Device) judgeOwnDisk() {
 	if d.disk != state.Outdated && d.disk != state.Consistent {
 		return
@@ -86,8 +87,9 @@ func (d *Device) judgeOwnDisk() {
 	d.c.request("the disk has what applications see", func(s *resource.State) { d.of(s).Move(state.UpToDate) })
 }
 
-// leaveUnusedGeneration takes our Inconsistent disk back from the record's Next to its Gen, if the good disks have Gen.
-// No write was answered in Next (rule 6), and those disks could not be the source of a disk that seems newer.
+// leaveUnusedGeneration takes our Inconsistent disk back from the record's Next to its Gen, if the UpToDate disks have
+// Gen. They could not be the resync source of a disk that seems newer. Nothing is lost, because no write was answered
+// in Next (rule 6).
 func (d *Device) leaveUnusedGeneration() {
 	if d.disk != state.Inconsistent || !d.recorded() {
 		return
@@ -107,8 +109,8 @@ func (d *Device) leaveUnusedGeneration() {
 	}
 }
 
-// wholeDisksRestIn reports whether a majority of the voters is connected and knows of no Primary, and gen is the newest
-// generation of a whole disk among them.
+// consistentDisksIdleIn reports whether a majority of the voters is connected and knows of no Primary, and gen is the
+// newest generation of a consistent disk among them.
 func (d *Device) wholeDisksRestIn(gen uint64) (found bool) {
 	for p := range d.members() {
 		if theirs := p.peerStanding(); theirs.Whole() && d.isCurrent(theirs.Gen) {
@@ -120,7 +122,7 @@ func (d *Device) wholeDisksRestIn(gen uint64) (found bool) {
 	return found && d.record.rules.HasMajority(d.memberSet()) && !d.anotherMayWrite()
 }
 
-// choose is for a Primary without a good disk. It picks the best data that a peer has, and announces them. It
+// chooseData runs on a Primary without an UpToDate disk. It picks the best data that a peer has, and announces them. It
 // returns false if it has found nothing new to announce.
 func (d *Device) choose() bool {
 	var choice cluster.Choice
@@ -157,8 +159,9 @@ func (d *Device) knowsOfNewerData(theirs *standing.Standing) bool {
 	return d.showsNoGeneration() && (theirs.Disk == state.Outdated || !d.isCurrent(theirs.Gen))
 }
 
-// goBackToRecordedGeneration has a Primary without data accept every disk that the record calls current. It may have
-// taken the record's Next from a disk that is gone, or that has lost that generation.
+// goBackToRecordedGeneration makes a Primary without data expose the record's Gen again, so that it accepts every disk
+// that the record calls current. The Primary may have taken the record's Next from a disk that is gone, or that has
+// lost that generation.
 func (d *Device) goBackToRecordedGeneration() {
 	if !d.c.inUse() || !d.recorded() {
 		return
@@ -185,9 +188,9 @@ func (d *Device) goBackToRecordedGeneration() {
 	}
 }
 
-// returnToConfirmedGeneration undoes a withdrawal when the record has taken the withdrawn generation as its Gen after
-// all. That happens on the word of a second Primary (rule 33). A Primary that stayed in the generation before it would
-// refuse its own disk, which may be the only current one (rule 19).
+// returnToConfirmedGeneration undoes goBackToRecordedGeneration when the record has taken the withdrawn generation as
+// its Gen after all. A second Primary can cause that (rule 33). If we stayed in the earlier generation, we would refuse
+// our own disk, which may be the only current one (rule 19).
 func (d *Device) returnToConfirmedGeneration() {
 	c := d.c
 	if d.lineage.Unseen() == 0 || !c.inUse() || !d.recorded() || d.record.rules.Newest().Gen != plainGen(d.lineage.Unseen()) {
@@ -213,7 +216,7 @@ func (d *Device) announceData(s standing.Stamp) {
 	d.closeDoor(true)
 }
 
-// askMembers asks each peer for a new standing. It also pings the peer, so that a dead one is found out soon.
+// askMembers asks each peer for a new status report. It also pings the peer, so that a dead one is found out soon.
 func (d *Device) askMembers() {
 	d.place.askedAt = d.c.now
 	for p := range d.members() {
@@ -223,13 +226,13 @@ func (d *Device) askMembers() {
 	d.c.markRulesDue()
 }
 
-// silent reports whether an urbd peer has yet to answer our latest standing.
+// silent reports whether an urbd peer has yet to echo the serial number of our latest status report.
 func (p *PeerDevice) silent() bool {
 	w := p.exchange()
 	return p.conn.sendsStandings() && (!w.hasStanding || w.heard.Echo != w.serial)
 }
 
-// answerDue returns the time by which the peer must have answered what it was asked at the given time.
+// answerDue returns the deadline for the peer's answer to something that we asked at the given time.
 func (p *PeerDevice) answerDue(asked int64) int64 {
 	if net := &p.conn.net; net.Timeout != 0 && net.KoCount != 0 {
 		return asked + int64(net.Timeout)*1e8*int64(net.KoCount)
@@ -244,8 +247,8 @@ type awaitedVotes struct {
 	since  int64
 }
 
-// noteAwaitedVotes restarts the time-out for the peers' votes whenever there is a new record or a further peer is
-// awaited. A record may be proposed long after the peers were asked for their standings, for example when a peer
+// noteAwaitedVotes restarts the timeout for the peers' votes whenever there is a new record or a further peer is
+// awaited. A record may be proposed long after the peers were asked for their status reports, for example when a peer
 // with a hanging disk has been dropped.
 func (d *Device) noteAwaitedVotes() *awaitedVotes {
 	a, rules := &d.place.awaited, &d.record.rules
@@ -288,7 +291,7 @@ func (d *Device) answerTimer() {
 	}
 }
 
-// closeDoor makes requests wait for the peers' answers, or lets them go on.
+// setAwaitsFollowers holds new requests in the admission queue until the peers have answered, or releases them.
 func (d *Device) closeDoor(closed bool) {
 	if d.place.awaitsFollowers != closed {
 		d.place.awaitsFollowers = closed

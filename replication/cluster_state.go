@@ -32,11 +32,11 @@ type membership struct {
 	awaitsQuorum   bool      // We are a Primary that has lost the default quorum, and has not got it back.
 }
 
-// place is the state of a volume in its cluster.
+// clusterState is the state of a volume in its cluster.
 type place struct {
 	stamp              standing.Stamp // Names the data of our disk. On a Primary it names the data that applications see.
 	leads              bool           // We are Primary, and have data on our own disk or on a peer's.
-	lacksStamp         bool           // We have attached a disk as Primary and not judged it, so stamp may not name its data.
+	lacksStamp         bool           // We attached a disk as Primary and have not evaluated it, so stamp may not name its data.
 	undercounts        bool           // We lead, and stamp may lack writes of the other Primary: see leapPastOtherWriter.
 	joinedBesideTwo    bool           // Our disk began to follow two Primaries, and was compared with only one of them.
 	follows            bool           // Our disk has the data of a Primary, and gets its writes.
@@ -46,7 +46,7 @@ type place struct {
 	pendingPeerAcks    int            // How many writes wait for the P_PEER_ACK that says which nodes have them.
 	knownUpTo          uint64         // The stamp's position just before those writes.
 	pendingBeforeStamp int            // How many of those writes came before the stamp was replaced.
-	watchesWrites      bool           // A rule waits for writes to advance, so each write runs the rules again.
+	watchesWrites      bool           // A rule waits for the stamp to advance, so each write runs the rules again.
 	// We voted for a resize that makes our disk Inconsistent, so we do not answer a Primary that wants to
 	// begin a generation.
 	yieldsToResize bool
@@ -62,55 +62,56 @@ type place struct {
 	aside      bool        // The volume has no quorum because it is being added or removed: see reviewAside.
 	agreedSize unit.Sector // The size of the last resize that was committed while we had no disk, or 0.
 	// sizesTold makes growIfAllHaveRoom check whether all disks have room for a larger volume. It is set by an attach,
-	// whenever the volume's size is determined anew, and when a refused growth is to be tried again.
+	// whenever the volume's size is determined again, and when a refused growth is to be retried.
 	sizesTold bool
 	// growthRefused counts how often in a row the cluster has refused that growth, up to growthTries.
 	growthRefused int
 
 	partOf   uint64 // The generation that the last resync was bringing. It counts while our disk is Inconsistent.
-	rechecks bool   // We were demoted without quorum, and have not compared our disk with a good one since.
+	rechecks bool   // We were demoted without quorum, and have not had the resync of resync_recheck.go.
 
-	// passedTo has the peers to which we have offered a single pass of a resync, and which have not said since that our
-	// Primaries write to them. These peers count as lacking every write that reaches us, because the pass may have
-	// overwritten a write that reached them first.
+	// passedTo has the peers to which we have offered a single pass (see resync_unstable_source.go), and which have not
+	// said since that our Primaries write to them. These peers count as lacking every write that reaches us, because
+	// the pass may have overwritten a write that reached them first.
 	passedTo nodes.Set
 
-	// If our disk fails a write while it sees no other good disk, it stays UpToDate, and our stamp counts that write.
-	// These are the peers on which the write may have succeeded. Only our bits toward them show the difference.
+	// mayHaveFailedWrite has the peers on which a write may have succeeded that our disk has failed. A disk that sees
+	// no other good disk stays UpToDate after a failed write, and its stamp counts that write. Only our bits toward
+	// these peers show the difference.
 	mayHaveFailedWrite nodes.Set
 
 	restEnds int64 // If our disk fails a write before this time, it accepts no resync until then.
-	rests    bool  // Our disk has failed such a write, and restEnds has not come yet.
+	rests    bool  // Our disk has failed such a write, and holdoffEnds has not come yet.
 
 	awaited   awaitedVotes
 	informant informant
-	excusedBy nodes.Set // The peers that we have left with an Outdated disk, and have not met since.
+	excusedBy nodes.Set // The peers that exclude us from quorum: we left them Outdated, and have not met them since.
 }
 
 // peerExchange is the state of a volume between two nodes of a cluster. It lasts as long as their connection.
 type peerExchange struct {
-	heard, sent standing.Standing  // The last standing that we got from the peer, and the last one that we sent.
-	hasStanding bool               // We have received a standing from the peer.
-	next        *standing.Standing // A standing that takes effect with the peer's next P_STATE.
+	heard, sent standing.Standing  // The last status report that we got from the peer, and the last one that we sent.
+	hasStanding bool               // We have received a status report from the peer.
+	next        *standing.Standing // A status report that takes effect with the peer's next P_STATE.
 	nextSaid    *uuid9.Said        // Generations that take effect with the peer's next P_STATE.
 	last        wire.StateWord     // The peer's last P_STATE.
 	claimedDisk state.Disk         // The state of the peer's disk, as the peer reports it.
 	quorate     bool               // The peer reports that it has quorum.
 	word        wire.StateWord     // Our last P_STATE.
-	serial      uint32             // Grows when we want a fresh answer. The peer echoes it in its standing.
+	serial      uint32             // Grows when we want a fresh answer. The peer echoes it in its status report.
 	fedFrom     uint64             // If the peer is Primary, the position of its stamp from which we get its writes.
 
 	misfit misfit // Why the size of the peer's volume keeps us from connecting.
 
 	ruledKin         uuid9.Kin // How our generation relates to the peer's by the decision of a policy or an administrator.
 	losingGeneration uint64    // The generation that lost that decision. The decision holds while the losing node has it.
-	losesUnasked     bool      // Nobody has made that decision. The losing disk is Inconsistent, and takes the data of any source.
+	losesUnasked     bool      // No one decided: the losing disk is Inconsistent, and takes the data of any source.
 
 	offer cluster.Offer
 	// resyncFailed is true if a resync from the peer's present disk left blocks out, and our disk has not been UpToDate
 	// since.
 	resyncFailed bool
-	needs        uint64 // The data that the source has sent contain writes up to this position.
+	needs        uint64 // The data that the source has sent contain writes up to this stamp position.
 	missed       uint64 // The position of the last write of a third node that we got and the peer did not.
 	stopgap      stopgap
 	givesPass    bool // Our last offer to the peer was that of a single pass.
@@ -161,9 +162,9 @@ func (c *Core) self() nodes.Set { return nodes.Of(int(c.cfg.NodeID)) }
 // node returns the set that contains only the peer.
 func (n *Connection) node() nodes.Set { return nodes.Of(int(n.peer)) }
 
-// setStamp replaces the stamp of our disk. A stamp of another line, or with a lower count, has no positions for
-// the writes that still wait for a P_PEER_ACK. The new stamp names data that contain those writes, so each of
-// them gets the stamp's position. Our standing has the flag Unsure until their P_PEER_ACK has come.
+// setStamp replaces the stamp of our disk. If the new stamp has another line or a lower count, the writes that still
+// wait for a P_PEER_ACK have no valid position in it. The new stamp names data that contain those writes, so each of
+// them gets the stamp's position. Our status report has the flag HasUntrackedWrites until their P_PEER_ACK has come.
 func (d *Device) setStamp(s standing.Stamp) {
 	pl := &d.place
 	if pl.pendingPeerAcks > 0 && (s.Line != pl.stamp.Line || s.At < pl.stamp.At) {
@@ -183,8 +184,8 @@ func (d *Device) restamp(rank standing.Rank) {
 	d.invalidateAnswers()
 }
 
-// invalidateAnswers invalidates the answers that the peers have given so far. They answer again when they get our next
-// standing.
+// invalidateAnswers discards the peers' answers to our earlier status reports. They answer again when they get the next
+// one.
 func (d *Device) invalidateAnswers() {
 	for _, p := range d.peerDevices() {
 		if p != nil {
@@ -194,7 +195,7 @@ func (d *Device) invalidateAnswers() {
 	d.askForStandings()
 }
 
-// askForStandings makes each connected peer count as silent until it has answered our next standing.
+// askForStandings makes each connected peer count as silent until it has answered our next status report.
 func (d *Device) askForStandings() {
 	for _, p := range d.peerDevices() {
 		if p != nil && p.conn.usable() {
@@ -204,8 +205,8 @@ func (d *Device) askForStandings() {
 	d.c.markRulesDue()
 }
 
-// mayGoOnAlone reports whether a Primary may go on writing without the nodes that are absent. A volume that
-// is set aside has no quorum, although the resource has.
+// mayGoOnAlone reports whether a Primary may continue to write without the absent nodes. A volume that is set aside may
+// not, although the resource has quorum.
 func (d *Device) mayGoOnAlone() bool {
 	return !d.c.noQuorum && !d.isAside() && d.c.susp&^SuspUser == 0 && !d.c.failIO && d.hasData()
 }

@@ -12,10 +12,10 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file works out our standing toward a peer and the peer's standing toward us, and sends ours when it
-// has changed.
+// This file builds our status report for a peer, and sends it when it has changed. It also provides the peer's status
+// report, which for a kernel is put together from other packets.
 
-// ourStanding returns our present standing toward the peer. The package standing explains its fields and flags.
+// ourReport returns our present status report for the peer. Package peerreport explains its fields and flags.
 func (p *PeerDevice) ourStanding() standing.Standing {
 	d, w, pl := p.dev, p.exchange(), &p.dev.place
 	s := standing.Standing{Disk: d.disk, Gen: d.lineage.Current(), Shown: d.lineage.Exposed(), Size: d.size, Stamp: pl.stamp, Sure: pl.stamp.At,
@@ -31,10 +31,10 @@ func (p *PeerDevice) ourStanding() standing.Standing {
 	}
 	switch {
 	case pl.pendingBeforeStamp > 0:
-		s.Sure = 0 // Older versions ignore the flag Unsure, so they get the lowest position.
+		s.Sure = 0 // Older versions ignore HasUntrackedWrites, so they get the lowest position.
 	case pl.pendingPeerAcks > 0:
-		// We have not yet heard which other nodes have some of our writes. A peer takes a disk whose Sure
-		// equals its stamp for one without such writes, so Sure must stay below the stamp.
+		// We have not yet heard which other nodes have some of our writes. If TrackedUpTo equalled the stamp, a peer
+		// would conclude that there are no such writes.
 		s.Sure = min(pl.knownUpTo, max(s.Sure, 1)-1)
 	}
 	direct := d.directLeader()
@@ -48,8 +48,8 @@ func (p *PeerDevice) ourStanding() standing.Standing {
 	return s
 }
 
-// standingFlags returns the flags of our standing that are the same toward all peers. hasDirectLeader says that
-// a peer is Primary with a good disk of its own.
+// reportFlags returns the flags of our status report that are the same for all peers. hasDirectLeader says that a peer
+// is Primary with an UpToDate disk of its own.
 func (d *Device) standingFlags(hasDirectLeader bool) standing.Flags {
 	pl, good := &d.place, d.disk == state.UpToDate
 	return standing.Primary.If(d.c.role == state.Primary) |
@@ -80,7 +80,7 @@ func (p *PeerDevice) asOurSource(isDirect bool) cluster.Source {
 	return s
 }
 
-// peerStanding returns the peer's standing. If the peer has sent none, it is put together from its other packets.
+// peerStanding returns the peer's status report. If the peer has sent none, it is put together from its other packets.
 func (p *PeerDevice) peerStanding() standing.Standing {
 	w, n := p.exchange(), p.conn
 	if w.hasStanding {
@@ -104,7 +104,7 @@ func (p *PeerDevice) peerStanding() standing.Standing {
 	return w.kernel.Standing(&said)
 }
 
-// leads reports whether the peer is a Primary that has data.
+// leads reports whether the peer is a leader: a Primary that has announced data, on its own disk or on a peer's.
 func (p *PeerDevice) leads() bool {
 	if p.conn.role != state.Primary {
 		return false
@@ -132,10 +132,11 @@ func (p *PeerDevice) isPastExposed() bool {
 	return d.c.inUse() && said != nil && !d.hasAnsweredWrites(said.Current) && said.Stems(d.lineage.Exposed())
 }
 
-// descent returns our generation and its ancestors.
+// ancestry returns our generation and its ancestors.
 func (d *Device) descent() *uuid9.Said { return d.generations().Say(0) }
 
-// kin returns how our generation relates to the peer's. ok is false if either node has no disk.
+// relation returns whether our generation is the same as the peer's, older, newer or forked. ok is false if either node
+// has no disk.
 func (p *PeerDevice) kin() (kin uuid9.Kin, ok bool) {
 	d, w := p.dev, p.exchange()
 	switch {
@@ -152,7 +153,7 @@ func (p *PeerDevice) kin() (kin uuid9.Kin, ok bool) {
 	return p.kinOf(d.descent()), true
 }
 
-// kinOf returns how our generation, with the given descent, relates to the peer's.
+// relationOf is relation for the given ancestry of our generation.
 func (p *PeerDevice) kinOf(ours *uuid9.Said) uuid9.Kin {
 	w := p.exchange()
 	if !p.conn.sendsStandings() {
@@ -167,14 +168,14 @@ func (d *Device) stateIsOnDisk() bool {
 	return !d.store.IsOpen() || d.store.HasStoredState() && d.store.HasStoredGeneration(d.lineage.Current())
 }
 
-// tell sends our standing and state to the peer if they have changed. A new position of the writes counts as
+// sendChanges sends our status report and state to the peer if they have changed. A new position of the stamp counts as
 // a change only if progress is true.
 func (p *PeerDevice) tell(progress bool) {
 	mine := p.ourStanding()
 	p.tellStanding(&mine, progress)
 }
 
-// tellStanding is tell for a caller that has already worked out s, our present standing toward the peer.
+// sendChangesOf is sendChanges for a caller that has already built s, our present status report for the peer.
 func (p *PeerDevice) tellStanding(s *standing.Standing, progress bool) {
 	d, w := p.dev, p.exchange()
 	if p.conn.decidesResyncsItself() {
@@ -191,8 +192,8 @@ func (p *PeerDevice) tellStanding(s *standing.Standing, progress bool) {
 	p.sendStateAs(uint8(p.repl))
 }
 
-// descentIsNews reports whether our generations have changed since we last sent them to the peer. An urbd peer
-// judges other disks by our ancestors, so for it the history counts too. Its first two entries show each new
+// ancestryHasChanged reports whether our generations have changed since we last sent them to the peer. An urbd peer
+// evaluates other disks by our ancestors, so for it the history counts too. The first two history entries show each new
 // ancestor. The others are left out, because two peers could reorder them for each other without end.
 func (p *PeerDevice) descentIsNews() bool {
 	told := &p.exchange().told
@@ -207,8 +208,8 @@ func (p *PeerDevice) descentIsNews() bool {
 	return !uuid.Same(told.Current, p.dev.lineage.Current())
 }
 
-// sendStanding sends what must precede each P_STATE to an urbd peer: our generations if they have changed,
-// our report and our standing. The peer applies the generations and the standing together with the P_STATE.
+// sendStatusReport sends what must precede each P_STATE to an urbd peer: our generations if they have changed, our vote
+// report and our status report. The peer applies the generations and the status report together with the P_STATE.
 func (p *PeerDevice) sendStanding() {
 	if p.dev.attached() && p.descentIsNews() {
 		p.sendUUIDs(0)
@@ -229,7 +230,7 @@ func (d *Device) leaders() (set nodes.Set) {
 	return set
 }
 
-// resyncFlags returns the resync flags of our standing toward the peer.
+// resyncFlags returns the resync flags of our status report toward the peer.
 func (p *PeerDevice) resyncFlags() standing.ResyncFlags {
 	return standing.KnowsFlags |
 		standing.MakesDo.If(p.exchange().stopgap.wanted) |

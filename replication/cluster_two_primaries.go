@@ -13,8 +13,26 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file has what is special about two Primaries in a cluster: a second one that has no data yet, the loss
-// of one of them, and the generations that they propose. record_two_primaries.go has what a record adds to that.
+// This file has what is special about two Primaries in a cluster (rule 27). record_two_primaries.go has what a record
+// adds to that. The servers of a diskless Primary are the peers whose disks it uses.
+//
+// Each node counts the writes of the two in an order of its own, so equal stamps need not mean equal data:
+//
+//   - Generations. Each Primary proposes a generation before it begins it, and a disk takes a generation only from the
+//     Primary that drew it. A follower may be ahead of the last status report of one Primary, and goes on following as
+//     long as that report names the other one. Otherwise a demotion that overtakes the next report could cost the
+//     volume its only good disk.
+//   - Disks that join. Such a disk compares itself with a Primary that has a good disk, if there is one, because only a
+//     disk has dirty bits. Its resync ends only if both Primaries write to it, and it has heard who has each write that
+//     it got before the resync.
+//   - A demotion. The followers of the remaining Primary take its count. A failed write is never repeated, so a disk
+//     that has one, or may have missed one, takes a stamp of its own (cluster_unrepeated.go).
+//   - A lost Primary. The other one finishes the generation that was proposed. Each disk gets a stamp of its own, and
+//     the survivor announces its data again.
+//   - Primaries that were apart. If both have gone on, each has a stamp of its own line, because their disks may differ
+//     in writes that have failed. Under a record the resync of a third disk still ends, and its target takes the
+//     source's line. Without a record it ends only when one Primary is left. Disks of different lines keep their bits
+//     toward each other until then, and are synchronised afterwards.
 
 // This part deals with a Primary that has no data yet, while a second Primary has data and goes on writing.
 // That happens when the first one was just promoted, when its engine was replaced, or when both lost their
@@ -34,8 +52,8 @@ func (d *Device) followOtherPrimary() {
 	}
 }
 
-// goesOnFromOurs reports whether the peer began gen right after the generation that we expose, or after the
-// one that we withdrew.
+// goesOnFromOurs reports whether gen is a generation that the peer began directly after the one that we expose, or
+// after the one that we withdrew.
 func (p *PeerDevice) goesOnFromOurs(gen uint64) bool {
 	d, peer := p.dev, int(p.conn.peer)
 	return uuid9.IsChild(gen, d.lineage.Exposed(), peer) || d.withdrewGeneration() && uuid9.IsChild(gen, d.lineage.Unseen(), peer)
@@ -124,13 +142,14 @@ func (d *Device) hasSecondPrimary() bool {
 	return d.place.writers != 0 || d.anyMember(func(p *PeerDevice) bool { return p.conn.role == state.Primary })
 }
 
-// stampLeap has to exceed the number of writes that a Primary makes while there is a second one. At 100,000 writes a
+// stampLeap must exceed the number of writes that a Primary makes while there is a second one. At 100,000 writes a
 // second, it lasts for five years.
 const stampLeap = 1 << 44
 
-// leapPastOtherWriter is called when another Primary has ceased to write. Our followers have counted the writes of
-// both, and take our count from now on. Without a good disk we may have counted only our own. The followers' count would
-// then go back, and their old standings would vouch for positions that are given to new writes (rule 27).
+// leapPastOtherWriter advances our stamp by stampLeap when another Primary has stopped writing. Our followers have
+// counted the writes of both Primaries, and take our count from now on. Without an UpToDate disk we may have counted
+// only our own writes. The followers' count would then go back, and their old status reports would claim positions that
+// are given to new writes (rule 27).
 func (d *Device) leapPastOtherWriter() {
 	if pl := &d.place; pl.undercounts && pl.leads && pl.writers == 0 {
 		pl.stamp.At += stampLeap
@@ -152,8 +171,8 @@ func (d *Device) countsTwoWriters() bool {
 	return d.place.leads || bits.OnesCount64(uint64(d.place.writers)) > 1 || slices.ContainsFunc(d.peerDevices(), wasOneOfTwo)
 }
 
-// lostOneOfTwo is called when all writes of the lost Primaries in gone are stable here, and are marked for
-// the nodes that may lack them.
+// lostOneOfTwo handles the loss of one of two Primaries. It is called when all writes of the Primaries in gone are
+// stable here, and are marked toward the nodes that may lack them.
 func (d *Device) lostOneOfTwo(gone nodes.Set) {
 	pl := &d.place
 	if pl.leads && d.disk != state.UpToDate {
@@ -165,9 +184,9 @@ func (d *Device) lostOneOfTwo(gone nodes.Set) {
 	pl.follows = follows
 }
 
-// awaitServers holds requests until our servers have lost the other Primary too. That Primary may be alive
-// and waiting for the same thing. The node for which first is true waits twice as long, so the other one
-// gives way first.
+// awaitServers holds requests until our servers have lost the other Primary too. That Primary may be alive and waiting
+// for the same thing. The node for which first is true has priority: it waits twice as long, so the other node times
+// out and gives way.
 func (d *Device) awaitServers(first bool) {
 	var patience int64
 	for p := range d.members() {
@@ -207,7 +226,7 @@ func (d *Device) continueServerChoice() (waits bool) {
 	return next >= cluster.AwaitServers
 }
 
-// giveWay leaves our servers to a Primary that we cannot reach. We then have no data.
+// giveWay stops using our servers, because they follow a Primary that we cannot reach. We then have no data.
 func (d *Device) giveWay() {
 	d.place.leads = false
 	d.c.request("its servers have another Primary", func(s *resource.State) {

@@ -10,10 +10,10 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file decides whether stamps may show two disks to be equal beside two Primaries (rule 27). Each node counts
-// the writes of the two in an order of its own, so equal counts can hide a write that one disk lacks. We therefore
-// list the writes that a peer has missed within our generation, until their Primary has repeated them. A write
-// that has lost a conflict is always repeated.
+// This file decides whether equal stamps prove two disks equal while there are two Primaries (rule 27). Each node
+// counts the writes of the two in an order of its own, so equal counts can hide a write that one disk lacks. We
+// therefore list the writes that a peer has missed within our generation, until their Primary has repeated them. A
+// write that has lost a conflict is always repeated.
 
 // mostUnrepeated limits the list of writes that a peer has missed. If the peer misses more, it counts as lacking a
 // write until it gets a resync, or a new generation leaves it behind.
@@ -74,11 +74,11 @@ func (p *PeerDevice) mayLackWrite() bool {
 	return p.dirtyInSameGeneration && (p.dev.place.leads || len(p.unrepeated) > 0)
 }
 
-// hasWriteThatPeerLacks reports whether our disk has a write that some peer may lack, although the generations do
-// not show that. Any mark toward an UpToDate peer counts as such a write, unless a verify has set it.
+// hasWriteThatPeerLacks reports whether our disk has a write that some peer may lack, although the generations do not
+// show that. Any bit toward an UpToDate peer counts as such a write, unless a verify has set it.
 //
-// A write that has failed is never repeated. When one of two Primaries is demoted, all followers take the count of
-// the other one, and would pass for equal. So our disk then needs a stamp of its own, as if that Primary had been lost.
+// A write that has failed is never repeated. When one of two Primaries is demoted, all followers take the count of the
+// other one, and would look equal. So our disk then needs a stamp of its own, as if that Primary had been lost.
 func (d *Device) hasWriteThatPeerLacks() bool {
 	return d.disk == state.UpToDate && slices.ContainsFunc(d.peerDevices(), func(p *PeerDevice) bool {
 		return p != nil && p.weight() > 0 && (p.mayLackWrite() || p.disk == state.UpToDate && !p.ov.HasMarked())

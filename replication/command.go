@@ -53,20 +53,21 @@ const (
 	CmdForgetPeer    // Peer, which must not be configured.
 	CmdBeginReading  // Applications begin to read, even if we are Secondary.
 	CmdEndReading    // Those readers have gone.
-	CmdAdmit         // Vol, Refused. It answers Effects.Knock.
+	CmdAdmit         // Vol, Refused. It answers an AccessQuery about a request.
 	CmdResyncLimit   // Vol, Force. With Force, the volume's resyncs wait until the node runs fewer resyncs.
-	CmdOpeners       // Peer, Openers. It answers a Knock with Promotion.
+	CmdOpeners       // Peer, Openers. It answers an AccessQuery with Promotion.
 	CmdVoteStored    // Vol, Of, Unstored. It answers a StoreVote.
 	CmdFlushFailed   // Vol. The flush before an attach has failed, so the shell has given that attach up.
-	CmdLook          // Vol, Look. The Reply has Seen.
-	CmdCloseChecked  // Peer. It answers a Knock with Parting.
-	CmdSeal          // Vol, Seal, Capacity, which has the present layout. The Reply waits until the seal is stable.
+	CmdLook          // Vol, Compare. The Reply has Comparison.
+	CmdCloseChecked  // Peer. It answers an AccessQuery with Disconnect.
+	CmdSeal          // Vol, ChecksumEpoch, Capacity with the present layout. The Reply waits until the epoch is stable.
 	CmdRenewLeases   // A Primary asks for its leases as a read would. VolumeFacts.ConfirmedAt has the result.
-	CmdUsers         // Users. It is news of the applications that have a volume of a Secondary open.
+	CmdUsers         // Users. It reports a change in the applications that have a volume of a Secondary open.
 	CmdLimitRoom     // Vol, Size, Zeroes, KeepsData. The disk offers no more than Size. The Reply waits until that is stable.
 )
 
-// Shown describes the data that applications saw on a volume.
+// Shown describes the data that a Primary's applications saw on a volume. DRBD calls them the exposed data. The shell
+// passes it from one core to the next when an engine is replaced.
 type Shown struct {
 	UUID    uint64 // The exposed data generation.
 	Strayed bool   // Writes were completed that the volume's own disk does not have.
@@ -128,11 +129,11 @@ type Command struct {
 	PeerDev  *PeerDeviceConf
 	Res      *ResOpts
 	Look     *look.Request
-	Refused  *Knock // The Knock that the shell has refused, or nil if it was granted.
+	Refused  *Knock // The query that the shell has refused, or nil if it was granted.
 
 	Vote       []byte   // For CmdNewVolume: the Data of the volume's last StoreVote, or nil if there is none.
-	Sightings  []byte   // For CmdNewVolume: the same for its last StoreVote of sightings.
-	Generation []byte   // For CmdNewVolume: the same for its last StoreVote of a generation.
+	Sightings  []byte   // For CmdNewVolume: the same for its last StoreVote with OfHighWaterMarks.
+	Generation []byte   // For CmdNewVolume: the same for its last StoreVote with OfGeneration.
 	CacheKept  bool     // For CmdNewVolume: the volume's last CacheNote of this boot.
 	Unrecorded bool     // For CmdResumePrimary: the previous engine kept no votes.
 	KeepRecord bool     // For CmdForgetPeer: no administrator has typed the command, so it ends no record.
@@ -191,23 +192,25 @@ type Resize struct {
 	Vol  int
 	Size unit.Sector // The size that the peer asks for, or 0 for all that the disks offer.
 
-	// TooSmall says that nobody resizes the volume, but that a peer needs the room of our disk's checksums. The answer
-	// is then a CmdSeal that gives them up.
+	// TooSmall says that this is no resize: a peer needs the room that our disk's checksums take. The answer is then a
+	// CmdChecksumEpoch that gives the checksums up.
 	TooSmall bool
-	// HasGrown says that nobody resizes the volume, but that it has Size on a peer already. The answer is then a CmdLimitRoom.
+	// HasGrown says that this is no resize: the volume has Size on a peer already. The answer is then a CmdLimitRoom.
 	HasGrown bool
 
 	// These three are Zeroes, KeepsData and NoResync of the peer's command.
 	Zeroes, KeepsData, AssumesClean bool
 }
 
-// Knock tells the shell that a request is waiting on a Secondary. The answer is one CmdAdmit. If the request
-// is to be served, the shell gives CmdPrimary or CmdBeginReading first.
+// AccessQuery asks the shell about the applications on this node. It has three forms.
 //
-// A Knock with Promotion is not about a request. It says that Peer wants to become Primary, and asks the
-// shell whether anybody has a volume open on this node. The answer is one CmdOpeners.
+// A plain query says that a request is waiting on a Secondary. The answer is one CmdAdmit. If the request is to be
+// served, the shell gives CmdPrimary or CmdBeginReading first.
 //
-// A Knock with Parting says that Peer wants to disconnect from this Primary, which an open has promoted. The shell
+// A query with Promotion says that Peer wants to become Primary, and asks whether anybody has a volume open on this
+// node. The answer is one CmdOpeners.
+//
+// A query with Disconnect says that Peer wants to disconnect from this Primary, which an open has promoted. The shell
 // demotes the node if its last user has gone, and then answers with one CmdCloseChecked.
 type Knock struct {
 	Vol   int
@@ -231,14 +234,15 @@ const (
 	OpenersNone
 )
 
-// Users is the news in a CmdUsers. CmdEndReading says that all users have gone.
+// Users is the change that a CmdUsers reports. CmdEndReading reports that all users have gone.
 type Users uint8
 
 const (
-	// UsersSeen says that a volume may be open for somebody who could have left dirty pages, even without any request.
+	// UsersSeen says that a volume may be open. The opener could have dirty pages even if it has issued no request.
 	UsersSeen Users = iota
-	// UsersInherited says that the previous core may have left users, which it judged as Command.Staleness says.
+	// UsersInherited says that users from the time of the previous core may remain. Command.Staleness is how that core
+	// evaluated them.
 	UsersInherited
-	// UsersReplaced says that all users have gone, and that new ones have come who know nothing yet.
+	// UsersReplaced says that all users have gone, and that new ones have come who have cached nothing yet.
 	UsersReplaced
 )

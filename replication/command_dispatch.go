@@ -51,7 +51,7 @@ func (c *Core) onCommand(cmd *Command) {
 		c.beginReading(cmd)
 	case CmdEndReading:
 		c.reading, c.users = false, secondaryUsers{}
-		c.failIO = c.failIO && (!cmd.Force || c.inUse()) // Force says that the users who were thrown out have gone.
+		c.failIO = c.failIO && (!cmd.Force || c.inUse()) // Force says that the users of a forced demotion have gone.
 		c.reply(cmd.ID, state.SSSuccess, "")
 	case CmdUsers:
 		c.onUsers(cmd)

@@ -10,11 +10,10 @@ import (
 
 // This file prepares a planned replacement of the engine.
 
-// handOver prepares the core to end while its block devices stay in use, because another core will take them
-// over. New requests wait at the door, and ublk delivers them again to the next core. Requests in flight are
-// finished, here and on the peers. Then the meta data are written as those of a node without writes in
-// flight, whatever our role. So the next core finds no crash, and need not resync the extents of the activity
-// log.
+// handOver prepares the core to end while its block devices stay in use, because another core will take them over. New
+// requests wait in the admission queue, and ublk delivers them again to the next core. Requests in flight are finished,
+// here and on the peers. Then the meta data are written as those of a node without writes in flight, whatever our role.
+// So the next core finds no crash, and need not resync the extents of the activity log.
 //
 // If I/O is suspended, the requests in flight cannot finish. The command then fails, and the next core finds
 // the meta data as after a crash.
@@ -39,8 +38,8 @@ func (c *Core) handOver(cmd *Command) {
 	})
 }
 
-// atRest reports whether every request that we hold waits at a door and has not touched our disk, and every
-// completed write is stable on the peers or is known to be missing there.
+// isQuiesced reports whether every request that we hold is in an admission queue and has not touched our disk, and
+// every completed write is stable on the peers or is known to be missing there.
 func (c *Core) atRest() bool { return c.quiet() && c.tl.n == 0 && c.logEmpty() && !c.repeatsWrite() }
 
 // handedOver clears PRIMARY_IND. It answers the command when that is stable and the peers have heard of our
@@ -79,8 +78,8 @@ func (c *Core) metaIdle() bool {
 // break for that moment. A Primary that has no data or no quorum without that peer would fail its
 // applications' requests. It suspends them for a while instead, as if its options said so.
 
-// absencePatience is how long requests are suspended, in ns from the peer's announcement. Guests give up on a
-// disk after 30 s.
+// absenceGracePeriod is how long requests are suspended, in ns from the peer's announcement. Guests give up on a disk
+// after 30 s.
 const absencePatience = 20e9
 
 // announceAbsence sends P_ABSENCE to the peers that understand it. heard reports whether the Primaries among

@@ -8,8 +8,8 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// A hand-over is answered when what was under way has ended here and is stable at
-// the peer, and PRIMARY_IND is off the disk; what comes meanwhile waits.
+// A hand-over is answered when the requests in flight have ended here and are stable on the peer, and PRIMARY_IND is
+// cleared on disk. New requests wait meanwhile.
 func TestHandOver(t *testing.T) {
 	r := newRig(t)
 	r.pair()
@@ -51,7 +51,7 @@ func TestHandOver(t *testing.T) {
 	}
 }
 
-// While I/O is suspended nothing can be waited for: the disk keeps PRIMARY_IND.
+// While I/O is suspended the requests cannot be drained, so the disk keeps PRIMARY_IND.
 func TestHandOverOfSuspended(t *testing.T) {
 	r := newRig(t)
 	r.net.Fencing = FPStonith

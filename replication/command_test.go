@@ -12,9 +12,8 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// What each command answers in each state of two nodes: testdata/commands.txt, with DRBD's
-// numbers. "ask" stands for a question to the peer, "begin" for a change that is under way.
-// URBD_COMMANDS=write writes it anew.
+// testdata/commands.txt has each command's answer in each state of two nodes, in DRBD's numbers. "ask" stands for a
+// request to the peer, and "begin" for a change that has started. URBD_COMMANDS=write regenerates the file.
 func TestCommandsInAllStates(t *testing.T) {
 	var b strings.Builder
 	for _, cmd := range []struct {

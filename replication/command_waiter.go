@@ -91,8 +91,8 @@ func (c *Core) logEmpty() bool {
 // the activity log counts as in flight.
 func (d *Device) drained() bool { return d.inLog == 0 && d.alWait.empty() || d.c.suspended() }
 
-// freeze holds a volume's new requests at the door, and calls do when ready returns true. do must call thaw
-// to let requests in again.
+// freeze holds a volume's new requests in the admission queue, and calls do when ready returns true. do must call thaw
+// to admit requests again.
 func (d *Device) freeze(ready func() bool, do func(thaw func())) {
 	c := d.c
 	d.frozen++

@@ -14,37 +14,40 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file runs the looks that the shell asks for. The package look says what they promise, and compare_peer.go answers them.
+// This file runs the comparisons of replicas that the shell asks for, for a scrub or a repair. Package compare says
+// what a comparison guarantees, and compare_peer.go answers those of a peer.
 //
-//	hold the range, wait for our earlier writes
-//	read our disk          P_LOOK        ->  wait for earlier writes, read
-//	                   <-  P_LOOK_REPLY
-//	let go, or write the replacement
+//	lock the range, wait for our earlier writes
+//	read our disk       P_COMPARE ->          wait for earlier writes, read
+//	                    <- P_COMPARE_REPLY
+//	unlock, or write the replacement
 //
-// P_LOOK follows our earlier writes on the data stream, so that holds under every protocol.
+// P_COMPARE follows our earlier writes on the data stream, so all disks read the same version under every protocol.
 
 const (
 	mostLooks = 64
-	// lookPatience is for how long a look may keep a write waiting. A disk can take many seconds over a bad sector.
+	// comparisonLockTimeout is how long a comparison may keep a write waiting, in ns. A disk can take many seconds over
+	// a bad sector.
 	lookPatience = 500e6
-	// idOfLooks is set in the block id of a look, and in that of no request.
+	// idOfComparisons is set in the block id of a comparison, and in that of no other request.
 	idOfLooks = 1 << 62
 )
 
-// looks are the looks of a resource that have not ended.
+// comparisons are the running comparisons of a resource.
 type looks struct {
 	all    []*looking
 	serial uint32
 }
 
-// looking is one look. It lives from its command until it is answered and our disk has done its read.
+// comparison reads one range on all UpToDate disks. It exists from its command until it is answered and our disk has
+// done its read.
 type looking struct {
 	look.Request
 	d      *Device
 	cmd    uint64
 	serial uint32
 	scene  scene
-	until  int64 // From then on the look gives way to a write.
+	until  int64 // After this time the comparison is dropped if a write waits for its range.
 
 	holds, hasAsked, isAnswered bool
 	iv                          int32
@@ -53,7 +56,7 @@ type looking struct {
 	buf                         BufID
 }
 
-// scene is what must stay the same during a look.
+// replicaSet is the roles and disks of a volume. A comparison is dropped if they change while it runs.
 type scene struct {
 	primaries, good nodes.Set
 	store           *store.Store
@@ -76,7 +79,7 @@ func (l *looking) span() look.Span {
 	return look.Span{From: l.Sector, End: l.Sector + unit.SectorsOf(uint64(l.Bytes))}
 }
 
-// asked returns the disks that take part.
+// asked returns the disks that take part in the comparison.
 func (l *looking) asked() nodes.Set {
 	switch l.Kind {
 	case look.Data:
@@ -100,7 +103,7 @@ func (d *Device) beginLook(cmd *Command) {
 	all.all = append(all.all, l)
 }
 
-// refusal returns why a look cannot begin, or Seen if it can.
+// refusal returns the reason why the comparison cannot begin, or compare.Seen if it can.
 func (l *looking) refusal() look.Outcome {
 	d, c := l.d, l.d.c
 	knowsNoLooks := func(p *PeerDevice) bool { return p != nil && l.scene.good&p.conn.node() != 0 && !p.conn.answersLooks() }
@@ -137,7 +140,7 @@ func (l *looking) letGo() {
 	}
 }
 
-// advanceLooks takes each look as far as it can go. It runs in Ready.
+// advanceLooks takes each comparison as far as it can go. It runs in Ready.
 func (c *Core) advanceLooks() {
 	c.looks.all = slices.DeleteFunc(c.looks.all, func(l *looking) bool {
 		if !l.isAnswered {
@@ -201,7 +204,7 @@ func (l *looking) ask() {
 	}
 }
 
-// flagsFor returns what the look asks of the disk of one node.
+// flagsFor returns what the comparison asks of the disk of one node.
 func (l *looking) flagsFor(node nodes.Set) lookFlags {
 	flags := lookFlags(l.Kind)
 	if nodes.Set(l.Tested)&node != 0 {
@@ -219,7 +222,7 @@ func (l *looking) flagsFor(node nodes.Set) lookFlags {
 	return flags
 }
 
-// readFor makes io the read that a look needs.
+// readFor makes io the read that a comparison needs.
 func (io *DiskIO) readFor(flags lookFlags) {
 	io.Buf, io.Reading = BufRef{Kind: BufAlloc}, flags.reading()
 	switch flags.kind() {
@@ -232,7 +235,7 @@ func (io *DiskIO) readFor(flags lookFlags) {
 	}
 }
 
-// findLook returns the look with that serial number if it waits for the node's disk, and otherwise nil.
+// findLook returns the comparison with that serial number if it waits for the node's disk, and otherwise nil.
 func (c *Core) findLook(serial uint32, node nodes.Set) *looking {
 	for _, l := range c.looks.all {
 		if l.serial == serial && l.awaited&node != 0 {
@@ -254,7 +257,7 @@ func (c *Core) lookDiskDone(ev *Event) {
 	c.freeLeft(ev)
 }
 
-// copyOf turns the end of a look's read into our disk's answer.
+// copyOf turns the end of a comparison's read into our disk's answer.
 func (d *Device) copyOf(flags lookFlags, s look.Span, ev *Event) look.Copy {
 	kind := flags.kind()
 	d.watchEndOfLook(kind, ev.Errno)
@@ -279,7 +282,7 @@ func (d *Device) copyOf(flags lookFlags, s look.Span, ev *Event) look.Copy {
 	return ours
 }
 
-// take notes the answer of one disk, and takes the data out of the event if the look wants them.
+// take notes the answer of one disk, and takes the data out of the event if the comparison wants them.
 func (l *looking) take(answer look.Copy, ev *Event) {
 	l.awaited &^= nodes.Of(int(answer.Node))
 	l.copies = append(l.copies, answer)
@@ -289,8 +292,8 @@ func (l *looking) take(answer look.Copy, ev *Event) {
 	}
 }
 
-// replace writes the replacement as an application would, in the same step in which the look lets go of the range. So no
-// other write comes between. While that write would have to wait, the look goes on holding the range.
+// replace writes the replacement as an application would, in the same step in which it unlocks the range. So no other
+// write comes between. If the replacement cannot be admitted yet, the range stays locked.
 func (l *looking) replace() {
 	d, c := l.d, l.d.c
 	switch {
@@ -314,7 +317,7 @@ func (l *looking) replace() {
 	l.hold()
 }
 
-// isOwed reports whether one of the good disks may lack a write to the range. Such disks could outvote that write.
+// isDirty reports whether one of the UpToDate disks may lack a write to the range. Such disks could outvote that write.
 func (l *looking) isOwed() bool {
 	s := l.span()
 	return slices.ContainsFunc(l.d.peerDevices(), func(p *PeerDevice) bool {
@@ -323,8 +326,8 @@ func (l *looking) isOwed() bool {
 	})
 }
 
-// refuseRepeat fails a replacement that has come back to the door. It has lost its hold on the range there, so a second
-// try could undo a write. The result is false as long as a link still needs its data.
+// refuseRepeat fails a replacement write that has returned to the admission queue. Its range is no longer locked, so a
+// second try could undo another write. The result is false as long as a send queue still needs its data.
 func (c *Core) refuseRepeat(r *Request) bool {
 	if r.ahead && r.bufferIsQueued() {
 		return false
@@ -334,7 +337,7 @@ func (c *Core) refuseRepeat(r *Request) bool {
 	return true
 }
 
-// end answers the command of a look.
+// end answers the command of a comparison.
 func (l *looking) end(outcome look.Outcome) {
 	d, c := l.d, l.d.c
 	l.isAnswered = true
@@ -351,7 +354,7 @@ func (l *looking) end(outcome look.Outcome) {
 	c.out.Reply = append(c.out.Reply, Reply{ID: l.cmd, Code: state.SSSuccess, Seen: seen})
 }
 
-// foundFor returns the disks with which the disk of a node has to store a finding.
+// foundFor returns the disks whose copies differ from that of the given node. The node stores a finding for them.
 func (l *looking) foundFor(node uint8) (others nodes.Set) {
 	i := slices.IndexFunc(l.copies, func(c look.Copy) bool { return c.Node == node && !c.IsUnreadable })
 	if !l.Finds || i < 0 {

@@ -9,19 +9,20 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file has the packets of a look: it answers a peer's P_LOOK, and takes the answers to ours.
+// This file has the packets of a comparison: it answers a peer's P_COMPARE, and handles the replies to ours.
 
-// lookFlags are the flags of a P_LOOK. They have the look's Kind in their lowest byte. A release that stores no checksums
-// ignores lookAsIs and lookLearns. It is never asked to forget, because it never says that it lacks a checksum.
+// compareFlags are the flags of a P_COMPARE. Their lowest byte is the comparison's Kind. A release that stores no
+// checksums ignores compareAsIs and compareBackfills. It never gets the kind Forget, because it never reports a missing
+// checksum.
 type lookFlags uint32
 
 const (
 	lookKindMask  = 0xff
 	lookIsTest    = 1 << 8 // The disk is given up if it cannot read the range.
-	lookMustRead  = 1 << 9 // See look.Request.MustRead.
+	lookMustRead  = 1 << 9 // See compare.Request.MustRead.
 	lookAsIs      = 1 << 10
 	lookLearns    = 1 << 11
-	lookByParting = 1 << 12 // The source of our resync asks about blocks that are unchanged since the disks parted.
+	lookByParting = 1 << 12 // Our resync source asks about blocks that are unchanged since the disks diverged.
 )
 
 func (f lookFlags) kind() look.Kind { return look.Kind(f & lookKindMask) }
@@ -42,16 +43,16 @@ func (f lookFlags) reading() look.Reading {
 	return look.Examining
 }
 
-// These are the flags of a P_LOOK_REPLY. The data of a look come as a P_DATA_REPLY instead.
+// These are the flags of a P_COMPARE_REPLY. The data that a comparison asks for come as a P_DATA_REPLY instead.
 const (
 	lookUnreadable = 1 << iota
 	lookHole
 	lookRefused // The disk is not good any more.
 
-	lookCheckShift = 3 // The next two bits are the look.Check of the copy.
+	lookCheckShift = 3 // The next two bits are the compare.Check of the copy.
 )
 
-// onLook begins the read for a peer's look.
+// onLook begins the read for a peer's comparison.
 func (c *Core) onLook(_ *Connection, p *PeerDevice, ev *Event) error {
 	k := ev.Packet
 	kind := lookFlags(k.Flags).kind()
@@ -71,7 +72,7 @@ func (c *Core) onLook(_ *Connection, p *PeerDevice, ev *Event) error {
 
 func (r *peerReq) lookKind() look.Kind { return lookFlags(r.flags).kind() }
 
-// mayAnswerLook reports whether our copy counts for a peer's look or question.
+// mayAnswerLook reports whether our copy counts for a peer's comparison or question.
 func (r *peerReq) mayAnswerLook() bool {
 	if r.lookKind() >= look.AskOpinion {
 		return r.mayAnswerQuestion()
@@ -79,7 +80,7 @@ func (r *peerReq) mayAnswerLook() bool {
 	return r.p.dev.disk == state.UpToDate
 }
 
-// lookRead answers a peer's look with what our disk has read.
+// lookRead answers a peer's comparison with what our disk has read.
 func (c *Core) lookRead(r *peerReq, ev *Event) {
 	d := r.p.dev
 	ours := d.copyOf(lookFlags(r.flags), look.Span(r.span()), ev)
@@ -109,7 +110,7 @@ func (c *Core) answerLook(r *peerReq, flags uint32, sum look.Sum) {
 	c.putPeerReq(r)
 }
 
-// onLookReply takes a peer's answer to our look, which is a P_LOOK_REPLY or a P_DATA_REPLY.
+// onLookReply takes a peer's answer to our comparison, which is a P_COMPARE_REPLY or a P_DATA_REPLY.
 func (c *Core) onLookReply(n *Connection, p *PeerDevice, ev *Event) error {
 	k := ev.Packet
 	if k.BlockID&idOfQuestions != 0 {
@@ -117,7 +118,7 @@ func (c *Core) onLookReply(n *Connection, p *PeerDevice, ev *Event) error {
 	}
 	l := c.findLook(uint32(k.BlockID), n.node())
 	if l == nil || l.isAnswered {
-		return nil // The look was dropped.
+		return nil // The comparison was dropped.
 	}
 	hasData, flags := k.Code == wire.PDataReply, k.Flags
 	if hasData {

@@ -31,8 +31,8 @@ type Connection struct {
 	running           bool          // The shell is working on the connection: from ConnStart until EvConnDown.
 	wasOnlyConnection bool          // This was the only connection when it was started.
 
-	// session is that of the present connection, or of the last one. Work that must end with a connection holds its
-	// session, and asks whether that has ended.
+	// session is the session of the present connection, or of the last one. Work that must end with a connection keeps
+	// a pointer to its session, and checks whether that has ended.
 	session *session.Session
 	hangs   peerHangs
 
@@ -53,7 +53,7 @@ type Connection struct {
 	ackWaiters int // How many requests wait for the peer. Those that are kept while I/O is suspended outlast a session.
 
 	oldest        oldest          // The oldest write for which the peer owes a barrier ack.
-	wish          *agreement      // Our request for a state change that the peer has to answer.
+	wish          *agreement      // Our request for a state change, which the peer has yet to answer.
 	granted       bool            // The peer has agreed to our promotion, and already counts us as Primary.
 	leaving       []uint64        // The commands that wait for the end of the connection.
 	fencing       bool            // The fence-peer handler is running.

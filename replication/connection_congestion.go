@@ -54,8 +54,8 @@ func (p *PeerDevice) mayPullAhead() bool {
 	return false
 }
 
-// isNeededForQuorum reports whether the congestion policy would cost a volume its quorum. Writes then wait for the link,
-// because without quorum they would wait for longer, and congest the link again when they are sent once more.
+// isNeededForQuorum reports whether applying the congestion policy would cost a volume its quorum. Writes then wait for
+// the link instead. Without quorum they would wait longer, and congest the link again when they are resent.
 func (p *PeerDevice) isNeededForQuorum() bool {
 	d := p.dev
 	if !d.c.countsVotes() || !d.quorate {
@@ -73,7 +73,7 @@ func (p *PeerDevice) isNeededForQuorum() bool {
 
 func (p *PeerDevice) congested() bool { return p.isFilledTo(1) }
 
-// isFilledTo reports whether the unstable writes have reached one part in so many of a limit for congestion.
+// isFilledTo reports whether the unstable writes have reached 1/parts of congestion-fill or congestion-extents.
 func (p *PeerDevice) isFilledTo(parts int) bool {
 	net, s := &p.conn.net, p.dev.store
 	return net.CongFill != 0 && p.inFlight*unit.Sector(parts) >= net.CongFill || s.IsOpen() && s.ExtentsHeld()*parts >= int(net.CongExtents)
@@ -100,8 +100,8 @@ func (p *PeerDevice) wentAhead() {
 	}
 }
 
-// newGeneration9 begins a new generation when we start to keep writes from the peer. Otherwise the equal
-// generations would pass for equal data at the next handshake.
+// newGeneration9 begins a new generation when we start to keep writes from the peer. Otherwise the equal generations
+// would look equal data at the next handshake.
 func (p *PeerDevice) newGeneration9() {
 	if own := p.gen(); p.conn.comparesAllGenerations() && !p.dev.c.isCluster() && p.dev.lineage.HasOurs(&own) {
 		p.dev.newCurrentFor(p.dev.lacking()|nodes.Of(int(p.conn.peer)), p.dev.c.random(), p.dev.tellUUIDs)

@@ -22,8 +22,8 @@ func aheadRig(t *testing.T) *rig {
 	return r
 }
 
-// The packets are those of the captured session: data, barrier, P_STATE, then
-// what the peer does not get; after a second P_SYNC_UUID.
+// The packets are those of the captured session: data, barrier, P_STATE, then P_OUT_OF_SYNC for the writes that the
+// peer does not get, and P_SYNC_UUID after a second.
 func TestAhead(t *testing.T) {
 	r := aheadRig(t)
 	var got []wire.Code
@@ -78,7 +78,8 @@ func TestAheadLost(t *testing.T) {
 	}
 }
 
-// The other side: Behind, Outdated, bits by P_OUT_OF_SYNC, target by P_SYNC_UUID.
+// The peer of a node that is Ahead becomes Behind and Outdated. P_OUT_OF_SYNC sets its bits, and P_SYNC_UUID makes it
+// the target.
 func TestBehind(t *testing.T) {
 	r := newRig(t)
 	r.net.Protocol = ProtocolA
@@ -98,8 +99,7 @@ func TestBehind(t *testing.T) {
 	}
 }
 
-// answering is the source of a resync of some blocks that has sent the first one, and pulls
-// ahead of a peer that is late.
+// answering returns a resync source that has sent the first of some blocks, and has on-congestion pull-ahead.
 func answering(t *testing.T, blocks unit.Bit) *rig {
 	r := newRig(t)
 	r.net.Protocol, r.net.OnCongestion, r.net.CongFill = ProtocolA, OCPullAhead, 8
@@ -109,8 +109,8 @@ func answering(t *testing.T, blocks unit.Bit) *rig {
 	return r
 }
 
-// A source that is to pull ahead waits until what it sent has arrived: an answer
-// that arrives later would call a block in sync that was written meanwhile.
+// A source pulls ahead only when its resync answers have arrived. A later answer would mark a block as in sync that was
+// written meanwhile.
 func TestAheadFromSource(t *testing.T) {
 	r := answering(t, 64)
 	far := unit.Sector(1000 * 8)
@@ -130,8 +130,7 @@ func TestAheadFromSource(t *testing.T) {
 	}
 }
 
-// The same where a write of an application has ended the resync before its last answer has
-// arrived.
+// That also holds if an application's write has ended the resync before its last answer has arrived.
 func TestAheadAfterSource(t *testing.T) {
 	r := answering(t, 1)
 	r.request(OpWrite, 0, 0, 4096)
@@ -150,8 +149,7 @@ func TestAheadAfterSource(t *testing.T) {
 	}
 }
 
-// What a peer has missed is synchronised also if the writer is not Primary any more when
-// the connection breaks.
+// The writes that a peer has missed are resynced even if the writer has been demoted before the connection breaks.
 func TestAheadAndDemoted(t *testing.T) {
 	r := aheadRig(t)
 	k := r.last(wire.PBarrier)
@@ -167,8 +165,8 @@ func TestAheadAndDemoted(t *testing.T) {
 	}
 }
 
-// The same for writes that the peer refused: that its disk failed it says on the other
-// stream, and then nobody is Primary any more.
+// That also holds for writes that the peer has refused. Its failed disk is reported on the other stream, when no node
+// is Primary any more.
 func TestNegAckedAndDemoted(t *testing.T) {
 	r := newRig(t)
 	r.pair()
@@ -188,8 +186,8 @@ func TestNegAckedAndDemoted(t *testing.T) {
 	}
 }
 
-// A peer that we were Ahead of when it was lost, and I/O was suspended for that, gets what it
-// missed when it is back: the generation that was put off begins.
+// We are Ahead when the peer is lost, and I/O is suspended. When the peer is back, the postponed generation begins, and
+// the peer gets what it has missed.
 func TestAheadAndSuspended(t *testing.T) {
 	r := aheadRig(t)
 	r.n().net.Fencing = FPStonith
@@ -206,8 +204,7 @@ func TestAheadAndSuspended(t *testing.T) {
 	}
 }
 
-// A node that is Behind lacks what it was told of: it does not count as UpToDate when the
-// disk of the other fails, not for either of them.
+// A node that is Behind lacks writes. Neither node counts it as UpToDate when the other disk fails.
 func TestDiskLostWhileAhead(t *testing.T) {
 	for missed, want := range map[uint32]state.Disk{0: state.UpToDate, 64 << 10: state.Inconsistent} {
 		r := newRig(t)

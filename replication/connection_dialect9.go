@@ -46,13 +46,13 @@ type link9 struct {
 	reportedLost       uint8     // The Primary that this kernel peer has reported as lost.
 	reportedLostDagtag uint64    // The last dagtag that the peer got from that Primary, or 0 if there is no report.
 
-	pledge      pledge // The last yes that we gave the peer.
-	leaves      int    // How many disconnects in order are under way, for which the Primary drops voters.
+	pledge      pledge // The change to which we have last voted yes in a transaction with the peer.
+	leaves      int    // How many orderly disconnects are under way, for which the Primary drops voters.
 	peerPledged bool   // The peer has agreed to leave with Outdated disks.
 
 	mayBePrimary bool // We have agreed to the peer's promotion, and have not heard of its demotion.
 
-	partingDue int64 // Until when the peer's disconnect is put off, or 0: see putOffParting.
+	partingDue int64 // Until when the peer's disconnect is deferred, or 0: see deferDisconnect.
 }
 
 // exchange9 holds what the two nodes have told each other about a volume over the current connection.
@@ -64,7 +64,7 @@ type exchange9 struct {
 	written      bool // A Primary writes to the peer, according to our last trace.
 	resyncServed bool // A resync from us has ended, and some of its bits may still be set.
 
-	agreedSize unit.Sector // The size of the last resize that was committed, or 0 once the peer's standing has told it.
+	agreedSize unit.Sector // The size of the last committed resize, or 0 once the peer's status report has it.
 
 	reports reports
 
@@ -92,7 +92,7 @@ func (n *Connection) word(w wire.StateWord) wire.StateWord {
 // transaction reaches the peer by this connection yet.
 //
 // So the peer cannot vote on a disconnect, which then ends the connection as if it had broken. The peer would otherwise
-// be excused without having stored that it is Outdated (rule 24), and two partitions could have quorum.
+// be excluded from quorum without having persisted Outdated (rule 24), and two partitions could have quorum.
 func (n *Connection) isJoining() bool { return n.usable() && n.usesTransactions() && !n.link.joined }
 
 // connectedNodes returns the nodes that we are connected to, with a committed connect transaction.

@@ -42,7 +42,7 @@ func (w *nines) run() {
 	run(w.a, w.b)
 }
 
-// link has both streams come up.
+// link brings both streams up.
 func (w *nines) link() {
 	for i, x := range []*twin{w.a, w.b} {
 		x.add(Event{Kind: EvConnUp, Version: 121, Features: wire.Features84 | wire.FF2PCV2, Resolve: i == 0}, wire.Packet{})
@@ -50,7 +50,7 @@ func (w *nines) link() {
 	w.run()
 }
 
-// cut takes the streams away.
+// cut breaks both streams.
 func (w *nines) cut() {
 	for _, x := range []*twin{w.a, w.b} {
 		x.add(Event{Kind: EvConnDown, Down: DownEOF}, wire.Packet{})
@@ -77,7 +77,7 @@ func (w *nines) write(x *twin, at unit.Sector) {
 	}
 }
 
-// Two nodes connect, write by turns, and get what they missed.
+// Two nodes connect, write in turn, and resync what each has missed.
 func TestNines(t *testing.T) {
 	w := newNines(t)
 	w.are("connected", state.Established, state.UpToDate)
@@ -119,7 +119,7 @@ func TestNinesPromoteAtOnce(t *testing.T) {
 	}
 }
 
-// Nodes that both wrote alone part for good.
+// Two nodes that have both written alone find a split brain, and stay StandAlone.
 func TestNinesSplitBrain(t *testing.T) {
 	w := newNines(t)
 	w.cut()
@@ -139,7 +139,7 @@ func TestNinesSplitBrain(t *testing.T) {
 	}
 }
 
-// Who leaves a Primary, or is left by one, has old data.
+// A disconnect from a Primary outdates the other node, whichever of the two gives the command.
 func TestNinesLeavePrimary(t *testing.T) {
 	for i := range 2 {
 		w := newNines(t)
@@ -158,7 +158,7 @@ func TestNinesLeavePrimary(t *testing.T) {
 	}
 }
 
-// A Primary is one until all nodes know that it won't be.
+// A Primary keeps its role until all nodes have agreed to its demotion.
 func TestNinesDemote(t *testing.T) {
 	w := newNines(t)
 	w.a.command(Command{Kind: CmdPrimary, ID: 1})

@@ -42,7 +42,7 @@ func (c *Core) disconnect(cmd *Command) {
 		return
 	}
 	w := twopc.Request{Want: twopc.WantDisconnect, OutdatesPeer: rv == state.SSPrimaryNOP, Stays: cmd.Stays && c.hasRecord()}
-	switch { // Only a node that is outdated by the disconnect drops out of the count of voters.
+	switch { // Only a node that the disconnect outdates is excluded from quorum.
 	case !c.countsVotes():
 		w.OutdatesSelf = n.givesUpData()
 	case c.role != n.role:
@@ -327,10 +327,9 @@ func (n *Connection) giveUp(cause state.Cause, why string) {
 	n.c.requestFor(cause, why, func(s *resource.State) { n.of(s).Move(state.StandAlone) })
 }
 
-// reconnect starts the next attempt once all writes of the last connection have reached our disk. Otherwise
-// an old write could overwrite one that the peer sends next. The attempt also waits for a handler that looks
-// at the data before a resync, for the holds of holdReconnect, for the pause of a replaced Primary, and for the
-// rest of a peer whose disk keeps hanging.
+// reconnect starts the next attempt once all writes of the last connection have reached our disk. Otherwise an old
+// write could overwrite one that the peer sends next. The attempt also waits for a before-resync handler, for the holds
+// of holdReconnect, for the pause of a replaced Primary, and for the backoff of a peer whose disk keeps hanging.
 func (n *Connection) reconnect() {
 	isHeld := n.held > 0 || n.c.reconnectHolds[n.peer] > 0 || n.c.connectPauses > 0 || n.hangs.restsUntil != 0
 	if n.state != state.Unconnected || isHeld || n.orphans > 0 || n.want != state.Connecting {

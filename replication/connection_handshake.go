@@ -72,10 +72,10 @@ func (p *PeerDevice) hear(said uuid.Announced) {
 	}
 }
 
-// peerHasExposedData reports whether a peer's data are those that we, without a disk, show to applications. They are
-// if they have the exposed generation, or a generation that began from it and has only our own changes. The
-// peer begins such a generation when it hears that our disk is gone, and we may have missed that. If a
-// kernel's generation has changes, we cannot tell it from one that the kernel began for its own writes.
+// peerHasExposedData reports whether a peer has the data that we, without a disk, show to applications. It has if its
+// generation is the exposed one, or began from the exposed one and has only our own writes. The peer begins such a
+// generation when it hears that our disk is gone, and we may have missed the announcement. If a kernel's new generation
+// has writes, we cannot tell it from one that the kernel began for writes of its own.
 func (d *Device) peerHasExposedData(said *uuid.Announced) bool {
 	if d.lineage.HasWrittenAloneIn(d.lineage.Exposed()) {
 		return said.Flags&uuid.FlagInconsistent != 0 // The peer lacks a write, whatever generation it has.

@@ -60,11 +60,11 @@ func (n *Connection) introduce9() {
 // packets of all volumes.
 func isEndOfIntroduction(w wire.StateWord) bool { return state.Conn(w.Conn()) == state.Connecting }
 
-// eachCommonVolume calls f for the volumes that a connect transaction is about. A volume that only one node has is
-// left out, and joins later as a new volume does. Every volume that the peer has begins its introduction with P_SIZES.
+// eachCommonVolume calls f for the volumes that a connect transaction is about. A volume that only one node has is left
+// out, and joins later as a new volume does. Every volume that the peer has begins its introduction with P_SIZES.
 //
-// The removal of a volume makes a handshake begin anew that has named it. Beside a kernel, which does not say when it
-// has introduced all its volumes, the node with the additional volume waits until the transaction times out.
+// If a volume is removed after a handshake has named it, that handshake starts again. A kernel does not say when it has
+// introduced all its volumes, so beside one the node with the additional volume waits until the transaction times out.
 func (n *Connection) eachCommonVolume(f func(*PeerDevice)) {
 	n.eachPeerDevice(func(p *PeerDevice) {
 		if !p.dev.leftPeers && (p.peerMax != 0 || !n.link.introduced) {
@@ -106,7 +106,7 @@ func (c *Core) voteOnConnect(n *Connection) {
 	if c.isCluster() && n.waitsForDemotion(conflict) {
 		return
 	}
-	if c.isReplaced() { // The peer may need to connect to our successor, and could not beside us.
+	if c.isReplaced() { // The peer may need to connect to the new Primary, and cannot while it is connected to us.
 		n.failAfterPeer(state.CauseAnew, "another node has been promoted since: connecting anew once this one is Secondary")
 		return
 	}
@@ -167,7 +167,7 @@ func (n *Connection) waitsForDemotion(conflict objection) bool {
 		n.failAfterPeer(cause, why) // A refusal could reach that Primary before the states that make it give way.
 		return true
 	case !c.inUse() && n.told == state.Primary && outrun:
-		// We are Secondary by now, but the peer still judges us as the Primary that we announced.
+		// We are Secondary by now, but the peer still treats us as the Primary that we announced.
 	case !c.inUse() || !outrun:
 		return false
 	case c.cfg.Options.ForceSecondary && (c.waitsAsPrimary() && !staysByRecord || c.failIO):
@@ -182,8 +182,8 @@ func (n *Connection) waitsForDemotion(conflict objection) bool {
 	return true
 }
 
-// failAfterPeer ends a connection when the peer has had the time to read what we have told it. A peer that
-// has begun the transaction judges after us, and may be the Primary that has to give way.
+// failAfterPeer ends a connection after a delay in which the peer can read what we have sent. A peer that has begun the
+// transaction evaluates the handshake after us, and may be the Primary that has to give way.
 func (n *Connection) failAfterPeer(cause state.Cause, why string) {
 	n.link.failing = true
 	n.afterInSession(n.pingTimeout(), func() { n.fail(state.NetworkFailure, cause, why) })

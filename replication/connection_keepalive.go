@@ -19,9 +19,10 @@ func (c *Core) onPing(n *Connection, _ *PeerDevice, _ *Event) error {
 	return nil
 }
 
-// followRollCall pings the other Primaries when a server has pinged. A node that only votes does not watch a Primary by
-// itself, because it needs to lose the Primary only when a server has. That server pings all its peers one ping-timeout
-// earlier (reviewDeadline), so the answer is overdue here by the time of the server's transaction.
+// pingSilentPrimaries runs on a node that only votes, when a server has pinged it. It pings the other Primaries that
+// have been silent. Such a node does not monitor a Primary by itself, because it needs to drop the Primary only when a
+// server has. That server pings all its peers one ping-timeout earlier (reviewDeadline), so the Primary's answer is
+// overdue here by the time of the server's transaction.
 func (c *Core) followRollCall(caller *Connection) {
 	for _, n := range c.connections() {
 		if n != nil && n != caller && n.role == state.Primary && n.usable() && n.isVigilant() && n.session.IsSuspect(c.now) {
@@ -163,9 +164,9 @@ func (n *Connection) ackTimer() int64 {
 	return 0
 }
 
-// isVigilant reports whether a silent peer is pinged and dropped sooner than DRBD would do it. That is not done
-// without the option quorum or with a fencing policy, because losing a connection is costly there. Nor is it done
-// if an administrator has chosen the time-outs.
+// detectsFailureEarly reports whether a silent peer is pinged and dropped sooner than DRBD would do it. That is not
+// done without quorum or with a fencing policy, because losing a connection is costly there. Nor is it done if an
+// administrator has chosen the timeouts.
 func (n *Connection) isVigilant() bool {
 	net := &n.net
 	return n.c.countsVotes() && n.answersPingsPromptly() && net.hasDefaultTimeouts() && net.Fencing == FPDontCare && !n.session.ExpectsAbsence()
@@ -175,7 +176,7 @@ func (k *NetConf) hasDefaultTimeouts() bool {
 	return k.PingInt == defaultPingInt && k.PingTimeo == defaultPingTimeo && k.Timeout == defaultTimeout && k.KoCount == defaultKoCount
 }
 
-// suspicionTimer pings a peer that is silent although it is needed. It returns when it wants to look again, or 0.
+// suspicionTimer pings a peer that is silent although it is needed. It returns the next deadline, or 0.
 func (n *Connection) suspicionTimer() int64 {
 	due := n.session.SuspicionDue(n.c.now, n.ackWaiters > 0, n.role == state.Primary && !n.c.cfg.OnlyVotes)
 	if due == 0 || n.c.now < due {
@@ -185,9 +186,9 @@ func (n *Connection) suspicionTimer() int64 {
 	return 0
 }
 
-// reviewDeadline returns when a vigilant node looks at a silent peer again, or drops it if that time has come. It drops
-// the peer at the early deadline end only if the peers that are alive make a quorum. An outage may have hit those too, so
-// they are pinged shortly before.
+// reviewDeadline returns when a silent peer is checked again under early failure detection. A result that is not in the
+// future means that the peer is to be dropped. That happens at the early deadline end only if the responsive peers make
+// a quorum. An outage may have hit those too, so they are pinged shortly before.
 func (n *Connection) reviewDeadline(end int64, pace session.Pace) int64 {
 	c, s, rollCall := n.c, n.session, end-pace.Timeout
 	if c.now < rollCall {

@@ -9,8 +9,8 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// A peer meets us without a disk and attaches an older one right after. It is the target of
-// a resync, also if we take all it said in one batch.
+// A peer connects without a disk, and attaches an older one right after. It becomes the target of a resync, even if we
+// get all its packets in one batch.
 func TestPeerAttachesAsWeMeet(t *testing.T) {
 	r := newRig(t)
 	r.super = func(sb *md.Superblock) { sb.CurrentUUID = rigUUID + 0x100; sb.Peers[rigPeer].BitmapUUID = rigUUID }

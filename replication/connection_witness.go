@@ -12,11 +12,13 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// A witness (NetConf.Witness) is a tie-breaker on a machine that the servers do not trust. This file is all that stands
-// between its packets and the core. It lets through what a Secondary without a disk needs in order to vote, and nothing else.
+// This file filters the packets of a witness (NetConf.Witness), which is a tie-breaker on a machine that the servers do
+// not trust. It passes what a diskless Secondary needs in order to vote, and nothing else. There is no other filter
+// between a witness and the core.
 //
-// A witness that has been taken over can still lie with its vote. While the servers are connected with each other, they
-// need no vote and take no news from it. While they are apart, nobody can check what it says of the other server.
+// A compromised witness can still lie with its vote. While the servers are connected to each other, they do not need
+// that vote, and ignore any report in which the witness knows more than they do. While they are apart, nobody can check
+// what it says about the other server.
 
 // witnesses returns the peers that are witnesses.
 func (c *Core) witnesses() (set nodes.Set) {
@@ -57,7 +59,7 @@ func (n *Connection) screenWitness(k *wire.Packet) (passes bool) {
 	return false
 }
 
-// standingOfWitness returns the part of a standing that a witness may say.
+// reportOfWitness returns the part of a status report that we accept from a witness.
 func standingOfWitness(s *standing.Standing) standing.Standing {
 	return standing.Standing{Disk: state.Diskless, Flags: s.Flags & (standing.Firm | standing.Settled), Resync: standing.KnowsFlags,
 		Writers: s.Writers, Serial: s.Serial, Echo: s.Echo, Superseded: s.Superseded}
@@ -88,7 +90,7 @@ func (n *Connection) screenWitnessMessage(m *twopc.Message) (passes bool, err er
 	initiator := c.connOf(uint8(m.Initiator))
 	isForUs := m.Change.Target == int(c.cfg.NodeID) || m.Change.Target == twopc.NoNode && m.Change.Link != twopc.Keeps
 	if !isForUs && !c.connectedNodes().Has(m.Initiator) {
-		return true, nil // Nothing is applied but the news of who is Primary.
+		return true, nil // Such a transaction only tells us who is Primary.
 	}
 	if initiator != nil {
 		initiator.checkAlive() // An honest witness passes this on only if that server has lost us.
@@ -122,7 +124,8 @@ func (c *Core) possiblePrimaries() nodes.Set {
 // lastTermOfWitness leaves half of all terms to the servers. Honest nodes would need 17 billion elections to get there.
 const lastTermOfWitness record.Term = 1 << 63
 
-// takeWitnessReport takes the latest report of a witness. The witness gets no term, so it neither leads nor proposes records.
+// takeWitnessVoteReport checks and stores the latest vote report of a witness. The witness gets no term, so it neither
+// leads nor proposes records.
 func (p *PeerDevice) takeWitnessReport(r record.Report) error {
 	if r.Serves || r.Stays || r.Joins || r.IsSecond || r.Ask != 0 {
 		return errors.New("a witness is never Primary")
@@ -131,15 +134,15 @@ func (p *PeerDevice) takeWitnessReport(r record.Report) error {
 		return errors.New("it tells of a term after which there might be no further one")
 	}
 	r.Claims, r.StartsOver, r.Ticks = 0, false, 0
-	r.Mesh &= p.dev.configuredNodes() // Beside a node that only a peer knows, the disks in sight would not decide (rule 26).
+	r.Mesh &= p.dev.configuredNodes() // With a node that only a peer knows, disksDecide would be false (rule 26).
 	p.exchange().reports.held = &r
 	p.hearHeldReport()
 	return nil
 }
 
-// hearHeldReport lets the rules of the record hear the witness's report, unless it has news that the servers would know
-// themselves. To the rules such a report is merely late, and the witness is absent until then. An honest witness is ahead
-// only for as long as a server's own report is under way.
+// hearHeldVoteReport passes the witness's vote report to the record's rules. It holds the report back if that has
+// something new which the connected servers would have to know themselves. To the rules such a report is merely late,
+// and the witness is absent until then. An honest witness is ahead only while a server's own report is in flight.
 func (p *PeerDevice) hearHeldReport() {
 	d, r := p.dev, &p.exchange().reports
 	switch {
@@ -160,8 +163,9 @@ func (d *Device) serversAreTogether() bool {
 	return d.record.rules.HasMajority(d.memberSet() &^ d.c.witnesses())
 }
 
-// leasePatience is how long the servers get to grant a lease before the witness is asked too, in nanoseconds. A lease is
-// renewed 400 ms before its end, so a witness at a round trip of 300 ms still keeps reads from waiting for a dead server.
+// witnessLeaseDelay is how long the servers get to grant a lease before the witness is asked too, in ns. A lease is
+// renewed 400 ms before its end, so a witness with a round trip of 300 ms still keeps reads from waiting for a dead
+// server.
 const leasePatience = 100e6
 
 // witnessLeaseDue returns when the witness is asked for the lease that we wait for, or 0.
@@ -172,8 +176,8 @@ func (d *Device) witnessLeaseDue() int64 {
 	return 0
 }
 
-// needsWitnessForLease reports whether the witness is to hear our request for a lease. While the servers are well it hears
-// none, so reads cost it nothing. Not to ask a voter is always safe.
+// needsWitnessForLease reports whether our request for a lease goes to the witness too. While the servers answer in
+// time it does not, so reads cost the witness nothing. Leaving out a voter is always safe.
 func (d *Device) needsWitnessForLease() bool {
 	due := d.witnessLeaseDue()
 	return due != 0 && (d.c.now >= due || !d.serversAreTogether())

@@ -6,7 +6,7 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// That a write was sent matters alone only where no ack of the peer is waited for.
+// EvSent needs a prompt delivery only for a write that waits for no ack of the peer.
 func TestIdleEffects(t *testing.T) {
 	for _, proto := range []Protocol{ProtocolA, ProtocolB, ProtocolC} {
 		r := newRig(t)

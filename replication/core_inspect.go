@@ -105,7 +105,7 @@ func (d *Device) checkClusterRules() error {
 				Leads: p.conn.role == state.Primary && theirs.Is(standing.Leads), Strays: theirs.Echo == w.serial && !follows,
 				IsShown: uuid.Same(theirs.Gen, d.lineage.Exposed()), Excused: p.excused})
 		} else if p.established() {
-			return nil // The rules give way to the decisions of a peer that sends no standing.
+			return nil // The rules yield to the decisions of a peer that sends no status reports.
 		}
 	}
 	v.PrimaryOutOfReach = unreached != 0
@@ -205,8 +205,8 @@ func (c *Core) Backlog() Backlog {
 
 // This part counts the core's decisions, so that tests can tell what they have covered.
 
-// Seen counts the decisions that a core took, to show what a test run has covered: which event met which
-// state of a request, and which rule decided a handshake. A core counts nothing unless Config.Seen is set.
+// Coverage counts the decisions that a core took, to show what a test run has covered: which event met which state of a
+// request, and which rule decided a handshake. A core counts nothing unless Config.Coverage is set.
 type Seen struct {
 	reqs  [reqEvents][netMask/netPending + 1]uint32
 	rules [128]uint32
@@ -248,7 +248,7 @@ func (s *Seen) Each(f func(name string, n int)) {
 // RequestEvents returns the names of all events of a request.
 func RequestEvents() []string { return reqEventNames[:] }
 
-// ReadsForLook reports whether a DiskIO is the read of a look, ours or a peer's.
+// ReadsForComparison reports whether a DiskIO is the read of a comparison, ours or a peer's.
 func (c *Core) ReadsForLook(id IOID) bool {
 	if id.kind() == idPeerReq {
 		r := c.findPeerReq(id)

@@ -9,7 +9,7 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// inTime fails if f does not end: the core spins.
+// inTime fails the test if f does not return, which means that the core spins.
 func inTime(t *testing.T, f func()) {
 	t.Helper()
 	done := make(chan struct{})
@@ -21,7 +21,7 @@ func inTime(t *testing.T, f func()) {
 	}
 }
 
-// All that is dirty is being written by the peer: nothing to ask for now.
+// The peer is writing to every dirty block, so the resync has nothing to request for now.
 func TestCore_ResyncOfBusyRange(t *testing.T) {
 	inTime(t, func() {
 		r := newRig(t)
@@ -42,8 +42,7 @@ func TestCore_ResyncOfBusyRange(t *testing.T) {
 	})
 }
 
-// The disk fails while an activity-log transaction is on its way, and is let go
-// when that is over.
+// The disk fails during an activity-log transaction, and is released when that has ended.
 func TestCore_FailureDuringTransaction(t *testing.T) {
 	r := newRig(t)
 	r.pair()
@@ -92,7 +91,7 @@ func TestCore_ColdWriteAndNewGeneration(t *testing.T) {
 	}
 }
 
-// The same with I/O suspended: fencing has to be over first.
+// The same write also waits for fencing if I/O is suspended.
 func TestCore_ColdWriteAndFencing(t *testing.T) {
 	r := newRig(t)
 	r.net.Fencing = FPStonith
@@ -114,8 +113,7 @@ func TestCore_ColdWriteAndFencing(t *testing.T) {
 	}
 }
 
-// A source that can't read a block, and goes on (pass_on), sees the end of the
-// resync too.
+// Under pass_on, a source that cannot read a block sees the end of the resync too.
 func TestCore_SourceReadError(t *testing.T) {
 	r := newRig(t)
 	r.disk.OnIOError = EPPassOn
@@ -170,7 +168,7 @@ func TestCore_TwoDisconnects(t *testing.T) {
 	}
 }
 
-// A detach while the attach waits for writes that are under way.
+// A detach comes while the attach waits for writes in flight.
 func TestCore_DetachWhileAttaching(t *testing.T) {
 	r := newRig(t)
 	r.start(ResOpts{})
@@ -209,7 +207,7 @@ func TestCore_DetachOfFailedDisk(t *testing.T) {
 	}
 }
 
-// The peer's P_STATE overtakes what it had read before its disk failed.
+// The peer's P_STATE overtakes the data that it had read before its disk failed.
 func TestCore_ReplyOfFailedPeer(t *testing.T) {
 	r := newRig(t)
 	r.start(ResOpts{})
@@ -224,8 +222,8 @@ func TestCore_ReplyOfFailedPeer(t *testing.T) {
 	}
 }
 
-// A flush of a volume without a disk waits for the writes that the peer was
-// sent, not for one of another volume that it never gets.
+// A flush of a diskless volume waits for the writes that were sent to the peer. It does not wait for a write of another
+// volume that the peer never gets.
 func TestCore_FlushAndOtherVolume(t *testing.T) {
 	r := newRig(t)
 	r.start(ResOpts{})
@@ -249,7 +247,7 @@ func TestCore_FlushAndOtherVolume(t *testing.T) {
 	}
 }
 
-// Meta data whose slots are all another node's.
+// All bitmap slots of the meta data belong to another node.
 func TestCore_NoSlot(t *testing.T) {
 	r := newRig(t)
 	r.start(ResOpts{})

@@ -60,7 +60,7 @@ func TestShownLimits(t *testing.T) {
 	}
 }
 
-// A range is cut into what a peer takes that has joined a device in use.
+// A range is split into pieces that suit a peer which has joined a device in use.
 func TestWrite_RangeIsCutForPeer(t *testing.T) {
 	const mib = 1 << 20
 	for name, c := range map[string]struct {
@@ -100,7 +100,7 @@ func TestWrite_RangeIsCutForPeer(t *testing.T) {
 	}
 }
 
-// A peer that joins while a range waits for the activity log may be unable to take it, and is let go.
+// A peer that joins while a range waits for the activity log may be unable to take it, and is dropped.
 func TestWrite_PeerCannotTakeIt(t *testing.T) {
 	n := &Connection{version: 101, features: wire.FFWSame}
 	for bytes, want := range map[uint32]bool{1 << 20: true, 2 << 20: false} {

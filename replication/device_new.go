@@ -46,8 +46,8 @@ func (d *Device) asksForPeersData() bool {
 	return d.awaitsFirstAnswer() || d.c.now < d.answersDue && d.place.awaitsFollowers
 }
 
-// heardNew handles the peer's announcement of a volume that it has just created, or to which it has attached
-// a disk before we answered.
+// heardNew handles the peer's announcement of a volume that it has just created, or to which it has attached a disk
+// before we answered.
 func (p *PeerDevice) heardNew() {
 	if p.established() {
 		// The peer removed the volume silently and created it again, or our knowledge dates from before its
@@ -180,7 +180,8 @@ func (c *Core) whenGone(vol int, then func()) {
 // request, and the others go on. No request waits for its answer when a volume is set aside, so none
 // is ever answered without quorum.
 
-// reviewAside runs when the votes of the volume have been counted. hadQuorum is the result of the count before.
+// reviewAside decides whether the volume is set aside. It runs when the volume's votes have been counted, and hadQuorum
+// is the previous result of that count.
 func (d *Device) reviewAside(hadQuorum bool) {
 	switch {
 	case d.quorate || d.c.role != state.Primary:
@@ -202,8 +203,8 @@ func (d *Device) hasQuorateSibling() bool {
 
 // isAside reports whether the volume has no quorum, while the resource goes on without it.
 //
-// Such a volume begins no generation (rule 20). An attempt to begin one would wait for a record that cannot count, and
-// would hold up a demotion.
+// Such a volume begins no generation (rule 20). An attempt would wait for a record that cannot be committed, and would
+// hold up a demotion.
 func (d *Device) isAside() bool { return d.place.aside && d.c.countsVotes() }
 
 // lackedByConnectedPeer reports whether a peer is connected that does not have the volume.

@@ -7,9 +7,9 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// A volume that is made while the connection is there introduces itself as those of a kernel do.
-// A kernel whose volume was first answers with its state alone, and is asked for its sizes; one
-// whose volume comes later has to be told all again.
+// A volume that is created during a connection introduces itself as a kernel's would. A kernel that had the volume
+// first answers with its state alone, and is asked for its sizes. A kernel that creates it later gets our introduction
+// again.
 func TestNewVolumeMeetsKernel(t *testing.T) {
 	of1 := func(k wire.Packet) wire.Packet {
 		k.Volume = 1
@@ -47,8 +47,8 @@ func TestNewVolumeMeetsKernel(t *testing.T) {
 	}
 }
 
-// A volume goes when the peer knows, or can't be asked any more. What comes of it until the peer has
-// said its last word, which a kernel doesn't, is not for the next volume of that number.
+// A volume is removed when the peer has agreed, or cannot be asked any more. Packets before the peer's last P_STATE,
+// which a kernel never sends, do not reach the next volume of that number.
 func TestVolumeLeaves(t *testing.T) {
 	goodbye := peerState(state.Secondary, state.UpToDate, uint8(state.Off))
 	goodbye.Volume = 1
@@ -100,8 +100,8 @@ func TestVolumeLeaves(t *testing.T) {
 	}
 }
 
-// A write that was on its way when its volume went is refused, and counts in its epoch; one for
-// which there is a new volume that has not met the peer's is no write to that.
+// A write that was in flight when its volume was removed is refused, and counts in its epoch. It does not go to a new
+// volume of that number which has not met the peer's.
 func TestWriteToGoneVolume(t *testing.T) {
 	for _, again := range []bool{false, true} {
 		r := newRig(t)

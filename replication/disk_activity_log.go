@@ -25,8 +25,8 @@ func (d *Device) awaitsLogFlags() bool {
 	return !d.conf.ALUpdates && d.hasLog() && !d.store.HasStoredLogFlags()
 }
 
-// beginAL takes references on the extents of a write, and submits the write or queues it for its transaction.
-// It returns false if the log is full, in which case the write stays at the door.
+// beginAL takes references on the extents of a write, and submits the write or queues it for its transaction. It
+// returns false if the log is full, in which case the write stays in the admission queue.
 func (d *Device) beginAL(r *Request) bool {
 	first, last := unit.ExtentOf(r.sector), unit.ExtentOf(r.end()-1)
 	st, ticket := actlog.Full, actlog.Ticket(0)
@@ -134,12 +134,12 @@ func (d *Device) logIdle() bool {
 	return !d.store.IsOpen() || d.ownRequestsDone() && d.store.IsLogIdle()
 }
 
-// ownRequestsDone reports whether no request of this node's applications is past the door.
+// ownRequestsDone reports whether no request of this node's applications is past the admission queue.
 func (d *Device) ownRequestsDone() bool { return d.inLog == 0 && d.alWait.empty() }
 
-// logClosedToPeers tells whether the writes of peers have to wait because the activity log is
-// being replaced. They go on until our own requests are done: another Primary may be replacing
-// its log at the same time, and each node would wait for the other to take its writes.
+// logClosedToPeers reports whether the writes of peers have to wait because the activity log is being replaced. They go
+// on until our own requests are done: another Primary may be replacing its log at the same time, and each node would
+// wait for the other to take its writes.
 func (d *Device) logClosedToPeers() bool {
 	return d.store.IsLogChanging() && d.ownRequestsDone()
 }

@@ -6,8 +6,8 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// Another number of slots is for a log that nobody uses: writes wait until those in
-// the transfer log are reported stable, and the log goes on where it was.
+// The activity log is resized only while it is unused. New writes wait until those in the transfer log are stable, and
+// the log then continues where it was.
 func TestResizeLog(t *testing.T) {
 	r := newRig(t)
 	r.pair()

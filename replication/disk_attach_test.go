@@ -10,8 +10,8 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// A Primary that lost its disk and then its peer, which was fenced, has good data again
-// as soon as it attaches its disk: that the peer is Outdated only the core knows.
+// A Primary loses its disk and then its peer, which is fenced. It has good data again as soon as it attaches its disk,
+// although only the core knows that the peer is Outdated.
 func TestAttachBesideFencedPeer(t *testing.T) {
 	r := newRig(t)
 	r.net.Fencing = FPResource
@@ -34,9 +34,8 @@ func TestAttachBesideFencedPeer(t *testing.T) {
 	}
 }
 
-// If the peer could not be fenced, the disk is good again when the peer is back. Both are
-// of one generation, and neither crashed: blocks that are marked because they were in the
-// activity log would stay so.
+// If the peer could not be fenced, the disk is good again when the peer is back. Both disks have one generation and
+// neither has crashed, so the handshake alone would not resync the blocks that the activity log has marked.
 func TestAttachAppliesOwnLog(t *testing.T) {
 	r := newRig(t)
 	r.net.Fencing = FPResource
@@ -56,7 +55,7 @@ func TestAttachAppliesOwnLog(t *testing.T) {
 	}
 }
 
-// The same where both disks come back over a connection that was there all along.
+// The same holds if both disks come back over a connection that has stayed up.
 func TestAttachBothAppliesOwnLog(t *testing.T) {
 	r := newRig(t)
 	r.pair()
@@ -79,8 +78,8 @@ func TestAttachBothAppliesOwnLog(t *testing.T) {
 	}
 }
 
-// A peer that attaches while writes are on their way to it has refused them, or not: the
-// bitmap that it gets names them, since its answers come later.
+// A peer attaches while writes are in flight to it, and may have refused them. Its acks come too late, so the bitmap
+// that it gets marks those writes.
 func TestPeerAttachesDuringWrites(t *testing.T) {
 	for protocol, want := range map[Protocol]byte{ProtocolA: 3, ProtocolC: 1} { // acks of A are not waited for
 		r := newRig(t)
@@ -102,8 +101,7 @@ func TestPeerAttachesDuringWrites(t *testing.T) {
 	}
 }
 
-// A peer that pulls ahead says so of the disk that we had, until it answers the one that we
-// attached since.
+// A peer's state Ahead refers to our previous disk, until the peer answers the attach of the new one.
 func TestAttachWhilePeerPullsAhead(t *testing.T) {
 	r := newRig(t)
 	r.pair()
@@ -121,8 +119,8 @@ func TestAttachWhilePeerPullsAhead(t *testing.T) {
 	}
 }
 
-// A disk that is to be synchronised serves no read before the bitmap of its source is here:
-// what is clean in its own may be old.
+// A resync target serves no read before it has the source's bitmap, because a block that is clean in its own bitmap may
+// be old.
 func TestNoLocalReadBeforeBitmap(t *testing.T) {
 	r := newRig(t)
 	r.super = func(sb *md.Superblock) { sb.Flags &^= md.Consistent }
@@ -140,9 +138,9 @@ func TestNoLocalReadBeforeBitmap(t *testing.T) {
 	}
 }
 
-// A node came up without its disk and was promoted on its peer's data. When the disk is
-// there, with changes that the peer lacks, it stays out and as it is, whatever the policies
-// are; one whose data the peer's descend from is taken.
+// A node has come up without its disk, and was promoted on its peer's data. If its disk has changes that the peer
+// lacks, the attach is refused and the disk stays unchanged, whatever the policies are. A disk from which the peer's
+// data descend is attached.
 func TestAttachNewerDisk(t *testing.T) {
 	for _, c := range []struct {
 		what            string
@@ -175,7 +173,7 @@ func TestAttachNewerDisk(t *testing.T) {
 	}
 }
 
-// The same, seen from the peer: it goes on as if no disk had been attached.
+// The peer of such a node goes on as if no disk had been attached.
 func TestPeerAttachesNewerDisk(t *testing.T) {
 	for _, role := range []state.Role{state.Primary, state.Secondary} {
 		r := newRig(t)
@@ -193,8 +191,8 @@ func TestPeerAttachesNewerDisk(t *testing.T) {
 	}
 }
 
-// What a Primary writes to a disk that it attaches beside a peer without one, only that disk
-// has: the peer's may be older when it is back.
+// A Primary attaches a disk while its peer has none. Only that disk gets the writes, so the peer's disk counts as older
+// when it is back.
 func TestAttachBesideDisklessPeer(t *testing.T) {
 	r := newRig(t)
 	r.pair()
@@ -208,8 +206,8 @@ func TestAttachBesideDisklessPeer(t *testing.T) {
 	}
 }
 
-// A peer that finds split brain may not answer: the disk does not wait for ever, and the next
-// connection shows what is the matter.
+// A peer that finds a split brain may not answer. The attach then times out, and the next connection reports the split
+// brain.
 func TestAttachWithoutAnswer(t *testing.T) {
 	r := newRig(t)
 	r.start(ResOpts{})
@@ -232,8 +230,8 @@ func TestAttachWithoutAnswer(t *testing.T) {
 	}
 }
 
-// A Primary without a disk refuses data that are older than what its applications saw. Our disk
-// begins no generation for it before it has said yes: both would have one of their own then.
+// A diskless Primary refuses data that are older than what its applications saw. So our disk begins no generation for
+// it before it has accepted our data. Otherwise each node would have a generation of its own.
 func TestDisklessPrimaryMayRefuse(t *testing.T) {
 	r := newRig(t)
 	r.start(ResOpts{})
@@ -249,8 +247,8 @@ func TestDisklessPrimaryMayRefuse(t *testing.T) {
 	}
 }
 
-// What a Primary without a disk writes waits until our superblock says that the activity log
-// counts, also to extents that are in the log since our own time as a Primary.
+// A diskless Primary's write waits until our superblock says that the activity log is in use, even if its extent is in
+// the log from our own time as Primary.
 func TestPeersLogCounts(t *testing.T) {
 	r := newRig(t)
 	r.pair()
@@ -286,8 +284,8 @@ func TestPeersLogCounts(t *testing.T) {
 	}
 }
 
-// Applications wrote to the peer while we had no disk. The old disk is attached, and the peer
-// goes before it is compared: the disk must not pass for good, though nobody is Primary now.
+// Applications wrote to the peer while we had no disk. The old disk is attached, and the peer is lost before the
+// handshake. The disk must not become UpToDate, although no node is Primary now.
 func TestStaleDiskLeftAlone(t *testing.T) {
 	r := newRig(t)
 	r.pair()
@@ -309,7 +307,7 @@ func TestStaleDiskLeftAlone(t *testing.T) {
 	}
 }
 
-// An attach that fails is answered when the disk's I/O has ended: who asked closes the disk then.
+// A failed attach is answered only when the disk's I/O has ended, because the caller then closes the disk.
 func TestFailedAttachWaitsForIO(t *testing.T) {
 	r := newRig(t)
 	r.start(ResOpts{})

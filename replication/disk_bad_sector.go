@@ -12,11 +12,11 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file decides what a failed read of our disk means. A bad sector costs only that read, and the shell has it mended
-// from another copy (internal/scrub/mend). Errors of writes, flushes and meta data are in disk_loss.go.
+// This file handles the failed reads of our disk. A bad sector costs only that read, and the shell has it repaired from
+// another copy (internal/scrub/repair). Errors of writes, flushes and meta data are in disk_loss.go.
 
-// readFailed handles a read that our disk has failed. It returns true if the disk stays, and otherwise applies
-// on-io-error. isTest says that the range has just been written, so that mending it again would not help.
+// readFailed handles a read that our disk has failed. It returns true if the disk stays in use, and otherwise applies
+// on-io-error. isTest says that the range has just been rewritten, so that another repair would not help.
 func (d *Device) readFailed(s look.Span, errno int32, isTest bool) (isBadSector bool) {
 	if d.disk > state.Failed && !d.cache.failed {
 		if errno == look.ErrnoMismatch {
@@ -44,8 +44,9 @@ func (d *Device) noteMismatch(s look.Span) {
 	}
 }
 
-// onSlowReadError lists a range that the disk was slow to fail. A drive may serve nothing else while it retries, so each
-// such read can have the disk left behind. The mend still ends, because its looks do not repeat a read that is listed.
+// onSlowReadError lists a range that the disk was slow to fail. A drive may serve nothing else while it retries, so
+// each such read can get the disk dropped as hung. The repair still makes progress, because its comparisons do not
+// repeat a read that is listed.
 func (c *Core) onSlowReadError(ev *Event) {
 	d, s := c.device(ev.Vol), look.Span{From: ev.Sector, End: ev.Sector + unit.SectorsOf(uint64(ev.Bytes))}
 	if d != nil && d.disk > state.Failed && s.End <= d.size && d.bad.FailSlowly(s, c.now) {
@@ -53,12 +54,13 @@ func (c *Core) onSlowReadError(ev *Event) {
 	}
 }
 
-// knowsUnreadable reports whether our disk answers a look without a read, because that would only be slow to fail again.
+// knowsUnreadable reports whether we answer a comparison with "unreadable" without a read, because the read would only
+// fail slowly again.
 func (d *Device) knowsUnreadable(kind look.Kind, s look.Span, mustRead bool) bool {
 	return kind == look.Sums && !mustRead && d.disk == state.UpToDate && d.bad.WouldFailSlowly(s)
 }
 
-// peersAnswerLooks reports whether every node in reach could take part in a mend. A witness has no part in one.
+// peersAnswerLooks reports whether every node in reach could take part in a repair. A witness has no part in one.
 func (d *Device) peersAnswerLooks() bool {
 	for _, p := range d.peerDevices() {
 		if p != nil && p.established() && !p.conn.answersLooks() && !p.conn.net.Witness {
@@ -68,14 +70,14 @@ func (d *Device) peersAnswerLooks() bool {
 	return true
 }
 
-// A read waits for a mend up to mostMendWaits times. The first wait is firstMendWait, and each is twice the last.
+// A read waits for a repair up to mostMendWaits times. The first wait is firstMendWait, and each is twice the last.
 const (
 	mostMendWaits = 6
 	firstMendWait = int64(50e6)
 )
 
-// awaitMend has a read start again a little later if several disks have failed it, and reports whether it does. Each of
-// them may have lost another sector of the range, and the mend that follows those failures then makes them whole.
+// awaitRepair retries a read after a delay if several disks have failed it, and reports whether it does. Each disk may
+// have lost a different sector of the range, and the repair that those failures trigger then restores all of them.
 func (c *Core) awaitMend(r *Request) bool {
 	failedOn := nodes.Set(r.refusedBy) | c.self().If(r.failed)
 	if bits.OnesCount64(uint64(failedOn&r.dev.scene().good)) < 2 || !r.dev.peersAnswerLooks() || c.role != state.Primary ||
@@ -90,7 +92,8 @@ func (c *Core) awaitMend(r *Request) bool {
 	return true
 }
 
-// readSucceeded notes a read of a look or of a resync. The reads of applications do not pay for that.
+// readSucceeded removes a range from the list of bad sectors after a comparison or a resync has read it. The reads of
+// applications skip this, to stay cheap.
 func (d *Device) readSucceeded(s look.Span) {
 	if d.bad.Read(s) {
 		d.c.out.Trace = append(d.c.out.Trace, Transition{Kind: StBadSector, Vol: int(d.vol), Conn: -1, From: 1,
@@ -120,6 +123,6 @@ func (r *peerReq) goesPastBadSectors() bool {
 // everyOtherPiece makes the target of a P_RS_SPLIT ask for each piece by itself.
 const everyOtherPiece = 0x5555555555555555
 
-// goPastBadSector answers a resync request that has a bad sector. The target asks for the range in parts, and for a single
-// block again in its next pass. So the resync ends by itself once that block has been mended or written.
+// goPastBadSector answers a resync request that has a bad sector. The target asks for the range in parts, and for a
+// single block again in its next pass. So the resync ends by itself once that block has been repaired or written.
 func (c *Core) goPastBadSector(r *peerReq) { c.split(r, everyOtherPiece) }

@@ -15,15 +15,15 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file lets the checksums of our disk ask a peer about blocks in doubt. The shell compares the copies, and draws the
-// conclusions (package checksum). The core says whose copies count, and carries the question as a P_LOOK.
+// This file lets the checksums of our disk ask a peer about unverified blocks. The shell compares the copies, and draws
+// the conclusions (package checksum). The core says whose copies count, and carries the question as a P_COMPARE.
 //
-// A question holds no range. So each node looks for a write under way when it sends or takes the answer, and the copy
+// A question locks no range. So each node checks for a write in flight when it sends or takes the answer, and the copy
 // counts only if neither finds one.
 //
-// A copy counts only if it has every answered write of its block. That is known in one of two ways, and both nodes have to
-// know it in the same way: the block is clean between the disks (cleanCopies), or it is unchanged since they parted
-// (copiesOfTarget).
+// A copy counts only if it has every answered write of its block. That is known in one of two ways, and both nodes have
+// to know it in the same way: the block is clean between the disks (cleanCopies), or it is unchanged since they
+// diverged (copiesOfTarget).
 
 const (
 	// questionPatience is for how long a read waits for one answer. A peer is not asked again until its late answer has come.
@@ -42,17 +42,17 @@ type question struct {
 	until   int64
 	isEnded bool // The shell has its Answer.
 
-	isByParting bool // Some of its blocks are not clean, or there is a third disk. So all have to be unchanged since the parting.
+	isByParting bool // Some of its blocks are not clean, or there is a third disk. So all have to be unchanged since the divergence.
 }
 
-// Prospect says who can be asked next about blocks in doubt. Disks in sync come first.
+// Prospect says who can be asked next about unverified blocks. Disks in sync come first.
 func (c *Core) Prospect(vol uint16, doubt look.Doubt) (next look.Prospect) {
 	d := c.device(vol)
 	if d == nil || d.disk != state.UpToDate && d.disk != state.Inconsistent {
 		return next
 	}
 	var outside uint64
-	if d.disk == state.UpToDate { // An Inconsistent disk learns nothing on its own word.
+	if d.disk == state.UpToDate { // An Inconsistent disk does not backfill checksums from its own data.
 		next.Final = doubt.Blocks
 		outside = doubt.Blocks &^ d.blocksWhere(doubt.First, doubt.Blocks, func(unit.Bit) bool { return true })
 	}
@@ -60,14 +60,14 @@ func (c *Core) Prospect(vol uint16, doubt look.Doubt) (next look.Prospect) {
 		if p == nil || p.client() {
 			continue
 		}
-		// A running resync may have sent a block before it has rotted, and still have its bit.
+		// A running resync may have sent a block before it was corrupted, and still have its bit.
 		willGetOurs := func(bit unit.Bit) bool { return p.isOwed(bit) && !p.mayBeAlike(bit) && !p.repl.IsSource() }
 		next.Final = d.blocksWhere(doubt.First, next.Final, willGetOurs)
 		next.OutlastsCrash = next.OutlastsCrash || p.isInSync() && p.takesQuestions() && p.answersAfterAllDisks()
 		if nodes.Set(doubt.Asked)&p.conn.node() != 0 || !p.takesQuestions() {
 			continue
 		}
-		// Beside a third disk a clean block is mended like rot, by a write that reaches all disks.
+		// Beside a third disk a clean block is repaired like a corrupt one, by a write that reaches all disks.
 		clean, parted := p.cleanCopies(doubt), p.copiesOfTarget(doubt, true)
 		isAsInSync := !p.repl.IsSource() || parted == 0 && p.hasThirdDisk(anyPeer)
 		if clean != 0 && isAsInSync && (next.Counts == 0 || next.IsTarget) {
@@ -108,8 +108,8 @@ func (p *PeerDevice) takesQuestions() bool {
 	return p.conn.usable() && p.conn.answersQuestions() && !p.knowsRemoval && !slices.ContainsFunc(p.dev.c.questions, isLate)
 }
 
-// cleanCopies returns the blocks of a doubt that the peer's disk has to have just as ours does. The target of a resync asks
-// only about blocks that it would serve.
+// cleanCopies returns the unverified blocks that the peer's disk has to have just as ours does. The target of a resync
+// asks only about blocks that it would serve.
 func (p *PeerDevice) cleanCopies(doubt look.Doubt) uint64 {
 	isInSync := p.isInSync() && p.isGoodCopy()
 	if !isInSync && !p.resyncKnowsAllDifferences() {
@@ -135,11 +135,11 @@ func (p *PeerDevice) resyncKnowsAllDifferences() bool {
 	return source == state.UpToDate && target == state.Inconsistent
 }
 
-// copiesOfTarget returns the blocks of a doubt of which the target of our resync has a copy that may take the place of ours.
+// copiesOfTarget returns the unverified blocks of which the target of our resync has a copy that may take the place of ours.
 // Every third disk has to be sure to get that copy too. There are two exceptions for a block that the resync is going to overwrite:
 //
-//   - We have parted from the target as the Primary. Each write that was under way then counts as a change, so the two copies can
-//     differ only by damage.
+//   - We have diverged from the target as the Primary. Each write that was under way then counts as a change, so the
+//     two copies can differ only by damage.
 //   - mayMark is true, and the block can still be marked toward the third disk. If that disk takes its resync from the target
 //     instead, it gets the block from there.
 func (p *PeerDevice) copiesOfTarget(doubt look.Doubt, mayMark bool) uint64 {
@@ -257,7 +257,7 @@ func (r *peerReq) mayAnswerQuestion() bool {
 	return hasCleanBlocks && (p.slot < 0 || p.marks().Count(unit.Outward(r.sector, r.sectors())) == 0)
 }
 
-// onAnswer takes the P_LOOK_REPLY or the P_DATA_REPLY to a question.
+// onAnswer takes the P_COMPARE_REPLY or the P_DATA_REPLY to a question.
 func (c *Core) onAnswer(p *PeerDevice, ev *Event) error {
 	k := ev.Packet
 	at := slices.IndexFunc(c.questions, func(q *question) bool { return q.p == p && q.serial == uint32(k.BlockID) })

@@ -10,31 +10,31 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file leaves a disk behind that hangs (rule 40). Each node with a record watches its own disk, and says in its
-// standing when that has completed nothing for a while. Only the Primary acts on that, so two disks that hang together
-// cannot both be given up.
+// This file drops a disk that hangs (rule 40). Each node with a record monitors its own disk, and says in its status
+// report when the disk has completed nothing for a while. Only the Primary acts on that, so two disks that hang
+// together cannot both be given up.
 //
-// The invariant: a disk is left behind after hangPatience only if something has waited for it all that time, and it has
-// done no part of any work. Nothing waits for the read of a look, which may be busy with a bad sector.
+// The invariant: a disk is dropped after hangTimeout only if something has waited for it all that time, and it has done
+// no part of any work. Nothing waits for the read of a comparison, which may be busy with a bad sector.
 
 // These times are in ns.
 const (
 	hangPatience     = 5e9   // A disk hangs when it has had work and has completed nothing for so long.
-	lookHangPatience = 60e9  // That time holds instead while all its work are the reads of looks.
-	workingPause     = 1e9   // A disk that is to replace it has done its work, or has completed some within this time.
-	hangReview       = 250e6 // While a disk hangs and stays, the Primary looks so often whether it can go on without it.
+	lookHangPatience = 60e9  // The timeout instead, while the disk's only work is the reads of comparisons.
+	workingPause     = 1e9   // A replacement disk counts as working if it is idle, or has completed I/O within this time.
+	hangReview       = 250e6 // While a disk hangs and stays in use, the Primary checks at this interval whether it can drop it.
 
-	firstRest   = 10e9   // A peer whose disk has hung for the second time is kept away for so long.
+	firstRest   = 10e9   // A peer whose disk has hung for the second time is kept away for this long.
 	longestRest = 320e9  // That time doubles with each further hang, up to this one.
 	hangsExpire = 3600e9 // After so long without a hang, the earlier ones no longer count.
 )
 
-// diskWatch is what we have seen of the progress of our disk. It is made anew at each attach.
+// diskWatch tracks the progress of our disk. It is reset at each attach.
 type diskWatch struct {
-	completions, seen uint32 // How many I/Os have ended, now and when we last looked.
+	completions, seen uint32 // How many I/Os have ended, now and at the last check.
 	since             int64  // Since then the disk has had work and has completed nothing. It is 0 while the disk is idle.
-	lookReads         int    // How many of the I/Os in flight are reads of looks.
-	onlyLooks         bool   // The disk has had no other work from since on.
+	lookReads         int    // How many of the I/Os in flight are reads of comparisons.
+	onlyLooks         bool   // The disk has had only the reads of comparisons from since on.
 	hangs             bool
 	isGivenUp         bool  // The shell has been asked to give the disk up.
 	reviewAt          int64 // When leaveHungDisks is to run again, or 0.
@@ -54,21 +54,23 @@ func (d *Device) watchDisk() {
 	}
 }
 
-// servesOnlyLooks reports whether the disk has work for which nothing waits. A fail-over and the next connection do wait
-// for the looks of a peer that is lost.
+// servesOnlyComparisons reports whether the disk's only work is the reads of comparisons, for which nothing waits.
+// Those of a lost peer do not qualify, because a failover and the next connection wait for them.
 func (d *Device) servesOnlyLooks() bool {
 	return d.watch.lookReads > 0 && d.watch.lookReads == int(d.local) && !d.store.IsWriting() && d.c.orphansDone()
 }
 
-// countLook counts the begin or the end of a look's I/O. A look for holes reads no sector, so it is ordinary work.
+// countComparison counts the start or the end of a comparison's I/O. A search for holes reads no sector, so it is
+// ordinary work.
 func (w *diskWatch) countLook(kind look.Kind, n int) {
 	if kind != look.Holes {
 		w.lookReads += n
 	}
 }
 
-// watchEndOfLook comes before the localDone of a look's I/O. A failed look is no progress for other work that waits. Otherwise
-// a drive that retries one bad sector after the other could keep applications waiting without a limit.
+// watchEndOfComparison must be called before the localDone of a comparison's I/O. It keeps a failed read from counting
+// as progress while other work waits. Otherwise a drive that retries one bad sector after the other could keep
+// applications waiting without a limit.
 func (d *Device) watchEndOfLook(kind look.Kind, errno int32) {
 	w := &d.watch
 	if errno != 0 && kind != look.Holes && (int(d.local) > w.lookReads || d.store.IsWriting()) {
@@ -103,8 +105,8 @@ func (d *Device) hangTimer() int64 {
 	return w.reviewAt
 }
 
-// anyDiskHangs reports whether one of our disks hangs. Our standings say that for all volumes, because the writes of a
-// connection end together.
+// anyDiskHangs reports whether one of our disks hangs. Our status reports say that for all volumes, because the writes
+// of a connection end together.
 func (c *Core) anyDiskHangs() bool {
 	return slices.ContainsFunc(c.vols, func(d *Device) bool { return d.watch.hangs })
 }
@@ -128,8 +130,8 @@ func (d *Device) reachesWorkingDisk() bool {
 	return d.hasWorkingDisk() || d.anyMember((*PeerDevice).hasWorkingDisk)
 }
 
-// leaveHungDisks makes the only Primary go on without a disk that hangs, if another good one works and quorum survives.
-// Time-outs that an administrator has chosen hold instead.
+// leaveHungDisks makes the only Primary go on without a disk that hangs, if another UpToDate disk works and quorum
+// survives. If an administrator has chosen timeouts, those apply instead.
 func (d *Device) leaveHungDisks() {
 	c, w := d.c, &d.watch
 	if !d.recorded() || !c.inUse() || d.leaders() != 0 {
@@ -167,7 +169,8 @@ func (d *Device) keepsQuorumWithoutDisk() bool {
 	return d.quorateBy(votes)
 }
 
-// peerHangs remembers how often a Primary has dropped a peer for its disk. It lasts as long as the peer is configured.
+// peerHangs is the backoff for a peer that a Primary has dropped because its disk hung. It lasts as long as the peer is
+// configured.
 type peerHangs struct {
 	lastAt     int64
 	nextRest   int64 // How long the peer is kept away after its next hang.
@@ -182,8 +185,8 @@ func (h *peerHangs) add(now int64) {
 	h.nextRest = min(max(2*h.nextRest, firstRest), longestRest)
 }
 
-// restTimer ends the time for which a peer is kept away. That is at once if we need the peer, or are no longer Primary.
-// It returns the next deadline, or 0.
+// backoffTimer ends the time for which a peer is kept away. It does so at once if we need the peer, or are no longer
+// Primary. It returns the next deadline, or 0.
 func (n *Connection) restTimer() int64 {
 	c, h := n.c, &n.hangs
 	if h.restsUntil != 0 && (c.now >= h.restsUntil || c.noQuorum || !c.inUse() || !every(c.vols, (*Device).hasData)) {

@@ -7,8 +7,7 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// Meta data that a disk which hangs may still write are not changed any more when it is
-// given up.
+// A hung disk may still be writing pages of meta data, so those pages stay unchanged after it is given up.
 func TestDetachOfHangingDisk(t *testing.T) {
 	r := ackedAlone(t)
 	r.holdMeta = true

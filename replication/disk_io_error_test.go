@@ -8,7 +8,7 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// ackedAlone is a Primary with a write that the peer has done and our disk has not yet.
+// ackedAlone returns a Primary with a write that the peer has done and our disk has not yet.
 func ackedAlone(t *testing.T) *rig {
 	r := newRig(t)
 	r.pair()
@@ -19,8 +19,8 @@ func ackedAlone(t *testing.T) *rig {
 	return r
 }
 
-// A write that only a peer has is done as long as the peer is there. One that our disk
-// fails to do after we went on without the peer is not: its replica is the old one now.
+// A write that only the peer has succeeds as long as the peer is connected. It fails if our disk fails it after we have
+// gone on without the peer, because the peer's replica is then the old one.
 func TestAckOfLostPeer(t *testing.T) {
 	for _, lost := range []bool{false, true} {
 		r := ackedAlone(t)
@@ -36,8 +36,8 @@ func TestAckOfLostPeer(t *testing.T) {
 	}
 }
 
-// Protocol A takes for done what TCP has taken. A write that our disk failed to do is not
-// before the peer has it on its own.
+// Under protocol A a write counts as done when TCP has taken it. If our disk has failed it, it waits until the peer has
+// it on its disk.
 func TestFailedWriteOnItsWay(t *testing.T) {
 	for _, proto := range []Protocol{ProtocolA, ProtocolB} {
 		for _, lost := range []bool{false, true} {
@@ -68,8 +68,7 @@ func TestFailedWriteOnItsWay(t *testing.T) {
 	}
 }
 
-// The same if the peer is to take all data anew from our disk when that fails: nobody would
-// have the write.
+// The write also fails if the peer is about to be overwritten from our disk, because no node would have it afterwards.
 func TestAckOfInvalidatedPeer(t *testing.T) {
 	r := ackedAlone(t)
 	r.command(Command{Kind: CmdInvalidatePeer, Peer: rigPeer})
@@ -83,8 +82,8 @@ func TestAckOfInvalidatedPeer(t *testing.T) {
 	}
 }
 
-// A write error that is passed on makes our disk Inconsistent only if a peer has what it
-// lacks, and counts: else the next handshake would overwrite the newest data there are.
+// Under pass_on a write error makes our disk Inconsistent only if a peer whose data count has that write. Otherwise the
+// next handshake would overwrite the newest data.
 func TestWriteErrorPassedOn(t *testing.T) {
 	lost := func(r *rig) { r.step(Event{Kind: EvConnDown, Down: DownNetwork, Why: "test"}) }
 	for name, c := range map[string]struct {
@@ -118,8 +117,8 @@ func TestWriteErrorPassedOn(t *testing.T) {
 	}
 }
 
-// Nobody hears of a write or flush that our disk failed to do before the superblock says that
-// the peer's counts: after a crash of both nodes ours would overwrite it.
+// A write or flush that our disk has failed is not answered before the superblock says that the peer's disk counts.
+// Otherwise ours would overwrite it after a crash of both nodes.
 func TestErrorIsRecorded(t *testing.T) {
 	for policy, disk := range map[OnIOError]state.Disk{EPPassOn: state.Inconsistent, EPDetach: state.Failed} {
 		for _, op := range []Op{OpWrite, OpFlush} {
@@ -197,8 +196,8 @@ func TestWriteErrorDuringVerify(t *testing.T) {
 	}
 }
 
-// A Primary without a disk refuses what another one writes: if that has good data they are
-// newer from then on, and the old disk does not come back without them.
+// A diskless Primary refuses the writes of another Primary. If that one has good data, they are newer from then on, and
+// our old disk cannot be attached without them.
 func TestDiskMissesPeersWrites(t *testing.T) {
 	for _, disk := range []state.Disk{state.UpToDate, state.Inconsistent} {
 		r := dual(t, true)

@@ -36,8 +36,8 @@ func besideLostDisk(t *testing.T) *rig {
 	return r
 }
 
-// The peer's half: a generation that the Primary expects, and another one as soon as the
-// node is promoted out of its reach. The disk that was lost is an ancestor of both.
+// The Secondary begins the generation that the Primary expects, and another one if it is promoted out of that Primary's
+// reach. The lost disk's generation is an ancestor of both.
 func TestGenerationBesideLostDisk(t *testing.T) {
 	r := besideLostDisk(t)
 	if g := r.gen(); g.Current|1 != lostdisk.Peers(rigUUID)|1 || g.Bitmap|1 != rigUUID|1 {
@@ -52,8 +52,8 @@ func TestGenerationBesideLostDisk(t *testing.T) {
 	}
 }
 
-// A Primary lost its disk and its peer, and attached the disk again before anything was
-// answered without it: its data count, on both nodes, though both began a generation.
+// A Primary has lost its disk and its peer, and attaches the disk again before any write was answered without it. Both
+// nodes then prefer its data, although both have begun a generation.
 func TestAttachAfterLostConnection(t *testing.T) {
 	r := newRig(t)
 	r.pair()

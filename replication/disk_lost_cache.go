@@ -12,17 +12,39 @@ import (
 
 // This file keeps a flush from succeeding after an answered write has been lost with a volatile cache.
 //
-// On a single machine a power cut ends the applications together with the cache. A Primary without a good disk
-// outlives the caches that hold its writes, and goes on when a disk is back. It no longer has the data of
-// those writes, so it cannot repeat them. It can only tell the applications, by failing their flushes.
+// On a single machine a power cut ends the applications together with the cache. A Primary without a good disk outlives
+// the caches that hold its writes, and goes on when a disk is back. It no longer has the data of those writes, so it
+// cannot repeat them. It can only tell the applications, by failing their flushes (rule 34):
 //
-// Two facts decide that (rule 34). The Primary knows which disks it has lost while they had answered writes that
-// were not yet stable. Each disk's node knows whether its data may have lost a cache.
+//   - The Primary notes each disk that it loses while that disk has answered writes which are not yet stable. It drops
+//     the note when a later flush has succeeded, or when the disk is UpToDate again. Such a disk has been flushed,
+//     because a node flushes a lost Primary's writes before it reconnects, and a disk is flushed before its attach.
+//   - Each node says in its P_STATE whether its disk is suspect, which it is after a boot, after down, and after a
+//     failed flush. The suspicion ends when a Primary writes to the data, or when the disk is UpToDate on a Primary.
+//     The target of a resync inherits it, because the Primary may not have evaluated the source yet.
+//   - If the Primary has a note and goes on with suspect data, all its flushes fail until it is demoted. Those data may
+//     be a peer's, or those of its own noted disk if that becomes UpToDate without a resync.
+//   - A new daemon takes over the notes and the suspicion. It also notes its own disk if writes were not yet stable,
+//     unless it has attached and flushed that disk when it resumes. If its own disk is noted and suspect, that disk
+//     gives way to a peer that has counted every write. Until the node is Primary again it has announced no data, so
+//     a suspect disk keeps its note for that time, even if it is UpToDate.
+//
+// A disk may also lose its cache while its node runs on. So a failed flush counts as a power cut of it (rule 36):
+//
+//   - All later flushes count as failed, and so do the reads that are still in flight. A later flush may complete
+//     first, so a flush succeeds only when all earlier ones have.
+//   - No more meta data are written to the disk, except to mark it Inconsistent. A write that is still unanswered at
+//     the next attach is repeated.
+//   - A durable write of internal meta data may flush the cache, so its failure counts too, unless it fails for want of
+//     space. If the flush before an attach fails, that attach is refused, and the disk is suspect.
+//   - A failed write with FUA does not count. On a file without direct I/O it makes the next flush fail, because the
+//     kernel reports a failed write-back only once. For the same reason such a file has one flush or FUA write in
+//     flight at a time. Zeroes and discards get their FUA from a flush, and if that fails, the next flush fails too.
 
-// This part is what a node knows of its own disk.
+// This part tracks whether our own disk may have lost its cache.
 
-// setCacheKept records whether the data of our disk are known to have lost no cache. The shell passes that on
-// to the next core of the same boot.
+// setCacheTrusted records whether our disk is known to have lost no cache. The shell passes that on to the next core of
+// the same boot.
 func (d *Device) setCacheKept(kept bool) {
 	if d.cacheKept != kept {
 		d.cacheKept = kept
@@ -64,7 +86,8 @@ func (d *Device) flushResult(errno int32) int32 {
 	return cmp.Or(errno, errIO)
 }
 
-// shellsFlushFailed follows a failed flush that was not ours. The disk may have lost writes of ours with it.
+// shellsFlushFailed handles the failure of a flush that the shell has issued itself. The disk may have lost our writes
+// with it.
 func (d *Device) shellsFlushFailed() {
 	if d != nil {
 		d.flushResult(errIO)
@@ -102,7 +125,7 @@ func (d *Device) forgetWritesInLostCache() {
 	})
 }
 
-// This part is what a Primary concludes.
+// This part has a Primary decide whether answered writes may have been lost.
 
 // unstableWrites describes the answered writes of a Primary that only a volatile cache may have held.
 type unstableWrites struct {
@@ -177,8 +200,8 @@ func (d *Device) loseWrites() {
 			"all flushes fail until this node has been Secondary. Unmount the volume, demote it, and check its file system"})
 }
 
-// confirmFlush reports whether a flush that the good disks have done may succeed. Such a flush has left all other
-// disks behind, so their caches no longer matter. If our own disk may have lost writes that the flush vouches for, it
+// confirmFlush reports whether a flush that the UpToDate disks have done may succeed. All other disks need a resync
+// after such a flush, so their caches no longer matter. If our own disk may have lost writes that the flush covers, it
 // counts as lacking them, as if they had been completed without it.
 func (d *Device) confirmFlush(r *Request) bool {
 	if !d.unstable.lost && d.disk != state.UpToDate && d.mayHaveLostOwnWrites() {

@@ -9,20 +9,20 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file finds out whether the target of our resync has a copy of a block that is as right as ours. The package parting
-// says why it may. Both nodes have to agree: the source that the two disks were alike when they parted, and each that its own
-// block is unchanged since.
+// This file finds out whether the target of our resync has a copy of a block that is as right as ours. Package
+// divergence says why it may. Both nodes have to agree: the source that the two disks were alike when they diverged,
+// and each that its own block is unchanged since.
 
 // likeness is what we have made of a peer's disk when we first saw it.
 type likeness uint8
 
 const (
 	notCompared likeness = iota
-	wasAlike             // It had every answered write that our disk had at its parting.
+	wasAlike             // It had every answered write that our disk had at its divergence.
 	wasUnlike
 )
 
-// partAtAttach begins the parting of a disk that has just been attached.
+// divergeAtAttach begins the divergence of a disk that has just been attached.
 func (d *Device) partAtAttach() {
 	if d.parting.End(); d.store.Flags()&md.Consistent != 0 {
 		d.part(^d.c.self(), 0)
@@ -52,11 +52,12 @@ func (p *PeerDevice) followParting(m *peerDeviceChange) {
 	}
 }
 
-// partAtLoss begins the parting from a peer that was in sync.
+// partAtLoss begins the divergence from a peer that was in sync.
 //
-// The peer may lack some of our own writes, which may be answered all the same. Such a write is in the transfer log until the
-// peer has reported it stable, so all writes in that log count as changes. A write that the peer has refused may have left only
-// a bit, and two Primaries may each have writes that the other lacks. A Primary begins no parting in those two cases.
+// The peer may lack some of our own writes, which may be answered all the same. Such a write is in the transfer log
+// until the peer has reported it stable, so all writes in that log count as changes. A write that the peer has refused
+// may have left only a bit, and two Primaries may each have writes that the other lacks. A Primary begins no divergence
+// in those two cases.
 func (p *PeerDevice) partAtLoss(wasPrimary bool) {
 	d, peer := p.dev, p.conn.node()
 	if d.c.inUse() && (wasPrimary || p.weight() > 0) {
@@ -76,9 +77,9 @@ func (p *PeerDevice) partAtLoss(wasPrimary bool) {
 	})
 }
 
-// compareAtParting judges a disk that has just come into reach. A disk that may have lost its cache lacks writes which were not
-// flushed. That is harmless only if we know those writes, or if their applications have died: with our cache too, or with the
-// peer's.
+// compareAtParting evaluates a disk that has just come into reach. A disk that may have lost its cache lacks writes
+// which were not flushed. That is harmless only if we know those writes, or if their applications have died: with our
+// cache too, or with the peer's.
 func (p *PeerDevice) compareAtParting() likeness {
 	ours := p.dev.parting.Moment
 	said, isHeard := p.dev.lineage.Heard(int(p.conn.peer))
@@ -125,8 +126,8 @@ func (d *Device) noteWritesSinceParting() {
 	}
 }
 
-// laterWriters returns the nodes that can have become Primary only after the parting, so that we have seen all that they have
-// written and read. Beside a third disk there are none, because they may have read from that one.
+// laterWriters returns the nodes that can have become Primary only after the divergence, so that we have seen all that
+// they have written and read. Beside a third disk there are none, because they may have read from that one.
 func (d *Device) laterWriters(writers nodes.Set) nodes.Set {
 	otherDisks := 0
 	for _, p := range d.peerDevices() {
@@ -141,8 +142,8 @@ func (d *Device) laterWriters(writers nodes.Set) nodes.Set {
 	return d.parting.Secondaries.If(otherDisks == 1)
 }
 
-// noteUseSinceParting follows a write, or a read of an application. Only that ends the parting from a disk in sync, because two
-// disks that have just met may look so until one of them offers its resync.
+// noteUseSinceParting follows a write, or a read of an application. Only that ends the divergence from a disk in sync,
+// because two disks that have just met may look so until one of them offers its resync.
 func (d *Device) noteUseSinceParting(from, n unit.Sector) {
 	d.parting.Join(^d.disksApart())
 	d.parting.Change(unit.Outward(from, n))
@@ -158,8 +159,8 @@ func (d *Device) disksApart() (apart nodes.Set) {
 	return apart
 }
 
-// onServedInDoubt keeps a block from changing after somebody has seen it. An Inconsistent disk shows nobody its blocks:
-// it reads one only to offer it to its source.
+// onServedUnverified keeps a block from changing after somebody has seen it. An Inconsistent disk shows nobody its
+// blocks: it reads one only to offer it to its source.
 func (c *Core) onServedInDoubt(ev *Event) {
 	if d := c.device(ev.Vol); d != nil && d.disk != state.Inconsistent {
 		first, end := unit.Outward(ev.Sector, unit.SectorsOf(uint64(ev.Bytes)))

@@ -13,44 +13,59 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file finds out a disk that was set back to an older image (rule 35 of docs/internals/protocol.md). Such a disk lacks
-// writes for which it has no bit and no extent in its activity log, and it may still have the present generation.
+// This file detects a disk that was rolled back ("set back") to an older image (rule 35). Such a disk lacks writes for
+// which it has no bit and no extent in its activity log, and it may still have the present generation.
 //
-// No write reaches a new extent without a transaction of the activity log. So each disk keeps a tally of its
-// transactions, and its peers remember that tally. A disk that shows less than a peer has seen was set back.
-// record_high_water.go has the tallies outlast a restart.
+// No write reaches a new extent without a transaction of the activity log. So each disk numbers its transactions, and
+// its peers remember the highest AL sequence number that they have seen: the high-water mark. A disk that shows a lower
+// number was rolled back. record_high_water.go stores the marks, so that they survive a restart.
+//
+// The first transaction after an attach raises the number by a large random amount, so a disk that is written after its
+// rollback does not reach its lost numbers again. The number also leaps when all blocks have been marked, so that no
+// second peer reports the repaired disk.
+//
+// Writes that went only to extents in the image's activity log need no number: the disk looks crashed, and the resync
+// of those extents repairs it. That holds only for an image that was taken while a Primary wrote to the disk. So a disk
+// also stores a transaction when a Primary begins to use a log that still has extents from before. It stores one at the
+// start of each resync to it, because the source clears bits for blocks that an earlier image lacks, and one when the
+// findings of a verify change.
+//
+// A disk that was rolled back becomes Inconsistent, unless applications use it, the peer has --discard-my-data, or it
+// has another generation than the peer saw it in and no Primary with an UpToDate disk is connected. In those cases the
+// generations choose the source of the full resync.
 
-// tallyInterval is the least time between two tallies that writes make a node send, in ns.
+// alSeqInterval is the minimum time between two P_AL_SEQ packets that writes cause, in ns.
 const tallyInterval = 100e6
 
-// tallyNews times the tallies that transactions make us send.
+// alSeqUpdates rate-limits the P_AL_SEQ packets that follow transactions of the activity log.
 type tallyNews struct {
 	toldAt int64 // When a transaction last made us tell the peers.
 	dueAt  int64 // When the peers are to be told next, or 0.
 }
 
-// sighting is a tally that a node has told, with the generation that its disk had then.
+// highWaterMark is the highest AL sequence number that a disk is known to have reached, with the generation that the
+// disk had then.
 type sighting struct {
 	actlog.Tally
 	gen uint64
 }
 
-// add keeps the later of two sightings of one disk. A sighting of another disk replaces s.
+// add raises the mark s to o. The mark of another disk replaces s.
 func (s *sighting) add(o sighting) {
 	if o.Disk != 0 && !o.IsBehind(s.Tally) {
 		*s = o
 	}
 }
 
-// sightings holds the last known tallies of our disk and of a peer's disk. They are kept when the connection ends or a
-// disk is detached.
+// highWaterMarks has the marks of our disk and of a peer's disk. They are kept when the connection ends or a disk is
+// detached.
 type sightings struct {
 	ours, theirs sighting
-	isIntact     bool // The peer's last P_TALLY was of a disk, and had tallyIsIntact.
+	isIntact     bool // The peer's last P_AL_SEQ was of a disk, and had alSeqIsIntact.
 }
 
-// tallyBody is the body of a P_TALLY: the sender's own sighting, and then its last sighting of the receiver. Four
-// bytes of flags follow.
+// alSeqBody is the body of a P_AL_SEQ: the mark of the sender's disk, and then the sender's mark for the receiver's
+// disk. Four bytes of flags follow.
 type tallyBody [tallyFlagsAt + 4]byte
 
 const (
@@ -60,7 +75,7 @@ const (
 	tallyIsIntact = 1 // The sender has not found its own disk rolled back: see disk_rollback_own.go.
 )
 
-// theirSighting returns the last known tally of the peer's disk.
+// theirHighWaterMark returns the high-water mark of the peer's disk.
 func (p *PeerDevice) theirSighting() *sighting {
 	s := &p.sightings.theirs
 	if s.Disk == 0 {
@@ -80,10 +95,10 @@ func sightingIn(b []byte) sighting {
 	return sighting{actlog.Tally{Disk: be.Uint64(b), Count: be.Uint64(b[8:])}, be.Uint64(b[16:])}
 }
 
-// This part tells the peers.
+// This part exchanges the AL sequence numbers with the peers.
 
-// tellTallySoon sets the timer that tells the peers the tally of a transaction that has become stable. It is due at
-// once if they have not been told for tallyInterval.
+// sendALSeqSoon is called when a transaction of the activity log has become stable. It schedules a P_AL_SEQ to the
+// peers, which is due at once if none has been sent for alSeqInterval.
 func (d *Device) tellTallySoon() {
 	d.noteOwnTally()
 	if t := &d.tallyNews; d.store.HasStoredTally() && t.dueAt == 0 {
@@ -91,7 +106,7 @@ func (d *Device) tellTallySoon() {
 	}
 }
 
-// tallyTimer tells the peers our tally when that is due. It returns the next deadline, or 0.
+// alSeqTimer sends the scheduled P_AL_SEQ packets when they are due. It returns the next deadline, or 0.
 func (d *Device) tallyTimer() int64 {
 	if t := &d.tallyNews; d.c.now >= t.dueAt {
 		t.toldAt, t.dueAt = d.c.now, 0
@@ -104,7 +119,8 @@ func (d *Device) tallyTimer() int64 {
 	return d.tallyNews.dueAt
 }
 
-// ownSighting returns what we tell peers of our disk. It is zero if there is nothing to tell.
+// ownHighWaterMark returns the present AL sequence number and generation of our disk, or zero if there is no usable
+// disk.
 func (d *Device) ownSighting() sighting {
 	if tally, ok := d.store.Tally(); ok && d.disk > state.Failed {
 		return sighting{tally, d.lineage.Current()}
@@ -112,7 +128,8 @@ func (d *Device) ownSighting() sighting {
 	return sighting{}
 }
 
-// sendTally sends a P_TALLY if the peer knows that packet and it has news. A disk that has no tally begins one.
+// sendALSeq sends a P_AL_SEQ if the peer knows that packet, and its contents have changed. A disk that has no sequence
+// yet begins one.
 func (p *PeerDevice) sendTally() {
 	if !p.conn.comparesTallies() {
 		return
@@ -135,14 +152,14 @@ func (p *PeerDevice) sendTally() {
 	s.ours.add(own)
 	p.sentTally = body
 	k := &p.sendOn(wire.Data, wire.PTally).Packet
-	k.Bytes = p.sentTally[:] // A write allocates nothing. A later tally may replace this one before the shell reads it.
+	k.Bytes = p.sentTally[:] // A write allocates nothing. A later number may replace this one before the shell reads it.
 	if !p.established() {
 		k.Bytes = slices.Clone(k.Bytes)
 	}
 }
 
-// onTally takes a P_TALLY. The first one of a connection comes before the peer's first P_STATE, so nothing has
-// been decided yet on the word of a disk that was set back.
+// onALSeq handles a P_AL_SEQ. The first one of a connection comes before the peer's first P_STATE, so a rollback is
+// detected before any decision relies on that disk.
 func (c *Core) onTally(n *Connection, p *PeerDevice, ev *Event) error {
 	if p == nil || !n.comparesTallies() || len(ev.Packet.Bytes) != len(tallyBody{}) {
 		return errors.New("it was not agreed on, or is of no volume")
@@ -150,7 +167,7 @@ func (c *Core) onTally(n *Connection, p *PeerDevice, ev *Event) error {
 	d, s := p.dev, &p.sightings
 	theirs, ours := sightingIn(ev.Packet.Bytes), sightingIn(ev.Packet.Bytes[sightingSize:])
 	if !p.introduced {
-		p.sendTally() // The peer must hear the tally that we remember of its disk before its new tally replaces that memory.
+		p.sendTally() // The peer must get our mark for its disk before its new number replaces that mark.
 	}
 	s.isIntact = ev.Packet.Bytes[tallyFlagsAt]&tallyIsIntact != 0
 	s.ours.add(ours)
@@ -162,22 +179,23 @@ func (c *Core) onTally(n *Connection, p *PeerDevice, ev *Event) error {
 	case d.disk > state.Failed && d.store.HasLost(ours.Tally):
 		d.mendSetBack(p, ours)
 	case theirs.IsBehind(s.theirs.Tally) && n.link.joined:
-		// The peer has attached a disk, and does not know yet that the disk was set back. The next handshake tells the
-		// peer.
+		// The peer has attached a disk, and does not know yet that the disk was rolled back. The next handshake tells
+		// the peer.
 		n.connectAnew("the peer's disk was set back to an older image: connecting anew")
 	case theirs.Disk != d.store.Name():
-		// A disk with our own disk's name is a copy, and is not remembered. If it were copied once more, it
-		// would have a lower count than before, and would pass for a disk that was set back.
+		// A disk with the ID of our own disk is a copy of it, and gets no mark. If it were copied once more, it would
+		// have a lower number than before, and would seem rolled back.
 		s.theirs.add(theirs)
 		d.noteSighting(n.peer, s.theirs)
 	}
 	return nil
 }
 
-// This part deals with our own disk once a peer's sighting has shown that the disk was set back.
+// This part repairs our own disk once a peer's high-water mark has shown that it was rolled back.
 
-// mendSetBack restores the invariant that each block in which two disks differ has a bit. All connections of a
-// Secondary begin anew, because what was decided over them does not hold. A Primary keeps those that work.
+// repairRollback marks all blocks, which restores the invariant that each block in which two disks differ has a bit.
+// reporter is the peer whose mark, seen, has shown the rollback. A Secondary restarts all its connections, because
+// their handshakes relied on the disk. A Primary keeps those that work.
 func (d *Device) mendSetBack(teller *PeerDevice, seen sighting) {
 	disk := cluster.SetBack{InUse: d.c.inUse(), PeerDiscards: teller.conn.session.PeerDiscards(), OtherGeneration: d.hasLeftGenerationOf(seen),
 		HasGoodPrimary: d.directLeader() != nil}
@@ -198,7 +216,7 @@ func (d *Device) mendSetBack(teller *PeerDevice, seen sighting) {
 	d.discardAll(func(bool) {})
 }
 
-// checkTallyAtAttach detects that the disk being attached was set back: a connected peer has seen a transaction that
+// checkTallyAtAttach detects that the disk being attached was rolled back: a connected peer has seen a transaction that
 // the disk lacks. No peer has heard of the attach yet, so the connections stay.
 func (d *Device) checkTallyAtAttach() {
 	d.compareOwnDisk()
@@ -219,9 +237,8 @@ func (d *Device) checkTallyAtAttach() {
 	}
 }
 
-// hasLeftGenerationOf reports whether our disk has another generation than a peer last saw it in. The
-// generations then show which disk is behind. Ours may also be the newer one, if it has been promoted since it
-// was set back.
+// hasLeftGenerationOf reports whether our disk has another generation than a peer last saw it in. The generations then
+// show which disk is behind. Ours may also be the newer one, if it has been promoted since it was rolled back.
 func (d *Device) hasLeftGenerationOf(seen sighting) bool {
 	return !uuid.Same(d.lineage.Current(), seen.gen)
 }
@@ -236,7 +253,7 @@ func (d *Device) traceSetBack(teller *PeerDevice, keepsState bool) {
 	d.c.out.Trace = append(d.c.out.Trace, Transition{Kind: StSetBack, Vol: int(d.vol), Conn: -1, Why: why})
 }
 
-// talliesSeen returns the tallies that the peers and this node have last seen on our disk.
+// alSeqsSeen returns the high-water marks that this node and the peers have for our disk.
 func (d *Device) talliesSeen() []actlog.Tally {
 	seen := []actlog.Tally{d.ownStoredSighting().Tally}
 	for _, p := range d.peerDevices() {

@@ -7,31 +7,32 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file deals with a disk that is behind the tally which its own node has stored of it (rule 35 of
-// docs/internals/protocol.md). That disk was restored without its machine. It may be the only one, and then lacks writes
-// that the others have. Or an administrator has rolled back all disks, and wants the old data. The other disks show
-// which it is, so the disk is not used before it has met them.
+// This file handles a disk whose AL sequence number is below the high-water mark that its own node has stored for it
+// (rule 35). That disk was restored without its machine, and is called suspect. It may be the only disk that was
+// restored, and then lacks writes that the others have. Or an administrator has rolled back all disks, and wants the
+// old data. Only the other disks show which is the case, so the disk is not used before it has met them.
 
-// ownDiskVerdict is what the stored sighting of our own disk has shown at the attach.
+// ownDiskVerdict is the result of checking our own disk against its stored high-water mark at the attach.
 type ownDiskVerdict uint8
 
 const (
 	ownDiskIntact     ownDiskVerdict = iota // The disk was not found behind, or has been written since.
-	ownDiskDoubted                          // It is behind, and has met neither an intact disk nor all others.
-	ownDiskRolledBack                       // It was behind, and the doubt has ended.
+	ownDiskDoubted                          // It is behind, and has met neither an intact disk nor all other disks.
+	ownDiskRolledBack                       // It was behind, and is no longer suspect.
 )
 
 func (d *Device) ownStoredSighting() sighting { return d.seen.disks[d.c.cfg.NodeID] }
 
-// noteOwnTally has the tally of our disk stored. A doubt has to outlast a restart, so it keeps the higher tally.
+// noteOwnALSeq has the AL sequence number of our disk stored as its high-water mark. A suspect disk keeps the higher
+// mark, so that it is still suspect after a restart.
 func (d *Device) noteOwnTally() {
 	if tally, ok := d.store.Tally(); ok && d.seen.ownDisk != ownDiskDoubted {
 		d.noteSighting(d.c.cfg.NodeID, sighting{tally, d.lineage.Current()})
 	}
 }
 
-// compareOwnDisk holds the disk that is being attached against its stored sighting. A disk that is behind makes us
-// forget what we have stored of the other disks, because they may have been rolled back together with ours.
+// compareOwnDisk checks the disk that is being attached against its stored high-water mark. If the disk is behind, we
+// forget the marks of the other disks, because they may have been rolled back together with ours.
 func (d *Device) compareOwnDisk() {
 	k, own := &d.seen, d.ownStoredSighting()
 	k.ownDisk = ownDiskIntact
@@ -42,8 +43,8 @@ func (d *Device) compareOwnDisk() {
 	k.disks[d.c.cfg.NodeID] = own
 }
 
-// sightingOfUs returns the tally that our disk must have reached, given what the peer has told. Beside an intact disk
-// our own sighting counts too, which may be later than the peer's.
+// highWaterMarkOfUs returns the AL sequence number that our disk must have reached, given the mark that the peer has
+// sent. If the peer's disk is intact, our own stored mark counts instead, which may be higher.
 func (p *PeerDevice) sightingOfUs(told sighting) sighting {
 	if p.dev.doubtsDisk() && p.sightings.isIntact {
 		return p.dev.ownStoredSighting()
@@ -51,10 +52,11 @@ func (p *PeerDevice) sightingOfUs(told sighting) sighting {
 	return told
 }
 
-// doubtsDisk reports whether our disk may lack writes that an absent disk has.
+// suspectsOwnDisk reports whether our disk was rolled back, and may lack writes that an absent disk has.
 func (d *Device) doubtsDisk() bool { return d.seen.ownDisk == ownDiskDoubted }
 
-// reviewOwnDisk ends the doubt when the disk has been found out, is used by force, or has met all other disks.
+// reviewOwnDisk ends the suspicion when the rollback has been repaired, the disk is used by force, or it has met all
+// other disks.
 func (d *Device) reviewOwnDisk() {
 	switch {
 	case !d.store.HasLost(d.ownStoredSighting().Tally):
@@ -70,7 +72,7 @@ func (d *Device) reviewOwnDisk() {
 	d.c.markRulesDue()
 }
 
-// explainDoubtedDisk explains the refusal of a promotion on a disk that is in doubt. It returns "" if there is none.
+// explainSuspectDisk explains the refusal of a promotion on a suspect disk. It returns "" if there is no such disk.
 func (c *Core) explainDoubtedDisk(rv state.RV) string {
 	at := slices.IndexFunc(c.vols, (*Device).doubtsDisk)
 	if at < 0 || rv != state.SSNoQuorum && rv != state.SSNoUpToDateDisk {

@@ -73,18 +73,18 @@ func (d *Device) forgetAcks() {
 	})
 }
 
-// beginPostponedGeneration begins the generation of a pair that was put off until I/O is resumed. The reason is that
-// a write which was in flight when I/O was suspended is still answered, and a peer that returns before I/O
-// is resumed must not pass for equal.
+// beginPostponedGeneration begins the generation of a pair that was postponed while I/O is suspended. It cannot wait
+// for the resume if a write that was in flight at the suspension is answered meanwhile, because a peer that returns
+// before the resume must not look equal.
 func (d *Device) beginPostponedGeneration() {
 	if d.lineage.IsDue() && d.store.IsOpen() && d.peerHasOurs() && d.disk >= state.UpToDate {
 		d.newCurrentUUID(d.tellUUIDs)
 	}
 }
 
-// beginGenerationIfLeftBehind begins a postponed generation if the peer is connected, and has lost its disk
-// before that disk did all our writes. Under protocol A they may have been answered long ago. Nothing is resent
-// to a disk that is attached again, so it must not pass for equal.
+// beginGenerationIfLeftBehind begins a postponed generation if the peer is connected, and has lost its disk before that
+// disk did all our writes. Under protocol A they may have been answered long ago. Nothing is resent to a disk that is
+// attached again, so it must not look equal.
 func (p *PeerDevice) beginGenerationIfLeftBehind() {
 	if d := p.dev; d.lineage.IsDue() && !d.c.isCluster() && p.established() && !p.disk.HasData() && p.weight() > 0 {
 		d.beginPostponedGeneration()
@@ -174,9 +174,9 @@ func (d *Device) uuidForPeersLostDisk() uint64 {
 	return d.c.random()
 }
 
-// uuidAfterOwnLostDisk returns the UUID for a new generation of a node that goes on alone. If our disk was away and
-// has missed nothing, it is the UUID that beats the one which the peer began when we lost the disk. Otherwise
-// it is random.
+// uuidAfterOwnLostDisk returns the UUID for a new generation of a node that goes on alone. If our disk was detached and
+// has missed no write, that UUID wins against the generation which the peer began when we lost the disk. Otherwise it
+// is random.
 func (d *Device) uuidAfterOwnLostDisk() uint64 {
 	if next, ok := d.lineage.AfterReturn(); ok {
 		return next
@@ -184,9 +184,9 @@ func (d *Device) uuidAfterOwnLostDisk() uint64 {
 	return d.c.random()
 }
 
-// promotedAlone is called after our promotion in a pair. If we had begun a generation for a Primary that lost its
-// disk, and now go on without that node, it gives us another current UUID. That Primary must not take our new
-// writes for its own.
+// promotedAlone is called after our promotion in a pair. It gives us another current UUID if we had begun a generation
+// for a Primary that lost its disk, and now go on without that node. That Primary must not mistake our new writes for
+// its own.
 func (d *Device) promotedAlone() {
 	for _, p := range d.peerDevices() {
 		if p != nil {
@@ -219,8 +219,8 @@ func (p *PeerDevice) discardFlag() uuid.Flags {
 	return 0
 }
 
-// claimBitmap gives the volume a bitmap UUID toward a peer of our own generation that has dirty bits, such as
-// those of new space. If the connection breaks before they are resynced, the next handshake then finds them.
+// claimBitmap gives the volume a bitmap UUID toward a peer of our own generation that has dirty bits, such as those of
+// new space. That makes us the source in the next handshake, if the connection breaks before the bits are resynced.
 func (p *PeerDevice) claimBitmap() { p.claimBitmapFrom(state.Consistent) }
 
 // claimBitmapFrom is claimBitmap for a disk that has at least the given state.

@@ -11,9 +11,9 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file begins the generations of a cluster. Before a Primary answers a write that some node does not get,
-// it begins a new generation, and waits until all followers have that generation on disk.
-// Lineage.NextStep decides each step.
+// This file begins the generations of a cluster (rule 20). Before a Primary answers a write that some node does not
+// get, it begins a new generation, and waits until all followers have that generation on disk.
+// generation.Tracker.NextStep decides each step.
 
 // beginGenerationIfDue starts a new generation if one is due, and reports whether a generation is being begun, by this
 // call or an earlier one. A new generation is due when a node that will not get the next write may have the present one.
@@ -99,9 +99,9 @@ func (p *PeerDevice) holdsUp() bool {
 	return p.silent() || p.exchange().pinged || goesFirst || d.hasSecondPrimary() && p.lags()
 }
 
-// refused notes that a follower could not do a write or flush. Its disk is no longer UpToDate, but the
-// refusal travels on the control stream and may overtake the state that says so. The request therefore
-// waits for a new generation, and the peer counts as lacking data until it has said where it stands.
+// refused notes that a follower could not do a write or flush. Its disk is no longer UpToDate, but the negative ack
+// travels on the control stream and may overtake the P_STATE that says so. The request therefore waits for a new
+// generation, and the peer counts as lacking data until its next status report.
 func (p *PeerDevice) refused(r *Request) {
 	if d := p.dev; d.c.isCluster() && r.op != OpRead && p.disk == state.UpToDate && p.conn.sendsStandings() {
 		d.lineage.PeerFailedWrite()
@@ -116,8 +116,8 @@ func (p *PeerDevice) lags() bool {
 	return p.disk == state.UpToDate && !(theirs.Is(standing.Firm) && p.dev.lineage.MayExpose(theirs.Gen))
 }
 
-// goodPeersAreUnstored reports whether some peers' disks are UpToDate, but none of them would have that state and its
-// generation after a power cut. Our own disk must not give way to them yet.
+// goodPeersAreUnstored reports whether some peers' disks are UpToDate, but none of them has stored that state and its
+// generation. Our own disk must not become Inconsistent yet, because a power cut would leave no good disk.
 func (d *Device) goodPeersAreUnstored() bool {
 	return d.peerServes() && !d.anyMember(func(p *PeerDevice) bool {
 		theirs := p.peerStanding()
@@ -213,7 +213,7 @@ func (d *Device) advance(next uint64, leader *uuid9.Said) {
 	d.keepGenerations(t)
 	for _, p := range d.peerDevices() {
 		if p != nil && !p.followsBesideTwoPrimaries() && !p.isWholeKernel() {
-			p.dirtyInSameGeneration = false // The generations now show which disk is newer. A kernel may follow, whatever it lacks.
+			p.dirtyInSameGeneration = false // The generations now show which disk is newer. A kernel may take the generation although it lacks writes.
 		}
 	}
 	d.c.out.Trace = append(d.c.out.Trace, Transition{Kind: StCurrentUUID, Vol: int(d.vol), Conn: -1, Why: "new current UUID"})
@@ -230,8 +230,9 @@ func (d *Device) beginForcedGeneration() {
 
 // This part has a follower move on to the generation that its Primary has begun.
 
-// followLeader decides whether we still follow a Primary, and moves on to a generation that it has begun.
-// goesOn says whether we know of every write that the Primary made since its previous standing.
+// followLeader decides whether our disk still follows a Primary, and moves on to a generation that the Primary has
+// begun. was and is are its previous and its new status report. goesOn says whether we know of every write that it made
+// in between.
 func (p *PeerDevice) followLeader(was, is *standing.Standing, goesOn bool) {
 	d := p.dev
 	// With two Primaries, each one counts the writes of both in its own order, so their counts may differ.
@@ -258,7 +259,7 @@ func (p *PeerDevice) followGeneration(next uint64, onDisk bool) {
 	if !onDisk {
 		leader = nil
 	}
-	d.place.askedAt = d.c.now // Our followers have yet to store the generation, so their time-out starts again.
+	d.place.askedAt = d.c.now // Our followers have yet to store the generation, so their timeout starts again.
 	was := d.lineage.Follow(next, d.disk == state.UpToDate)
 	if d.disk == state.UpToDate {
 		d.advance(next, leader)

@@ -5,8 +5,8 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file decides whether a Primary of a cluster needs a new generation, and when it begins one.
-// generation_begin.go does the beginning.
+// This file decides whether and when the Primary of a cluster needs a new generation. generation_begin.go carries that
+// out.
 
 // noteIfLeftOut makes a generation due if the peer's disk has our generation and does not get our writes (rule 20).
 // A third node may have given it that generation, so none of our own states need have changed.
@@ -19,20 +19,22 @@ func (p *PeerDevice) noteIfLeftOut() {
 	}
 }
 
-// anyLacks reports whether the writes of a Primary need a generation that no other node has seen.
+// anyLacks reports whether a Primary needs a new generation before it writes, because some node may keep the present
+// one without getting those writes.
 func (d *Device) anyLacks() bool {
 	switch {
 	case !d.feedsAllPeers(), d.place.informant.IsSuperseded(d.lineage.Exposed()):
 		return true
 	case d.recorded():
-		return true // An image that a node took of its disk while it was away must not pass for current.
+		return true // A snapshot that a node took of its disk while it was away must not look current.
 	}
 	return d.disk != state.UpToDate || d.absent != 0 || d.c.peersConfigured() < 2 || d.isFirstDay(d.lineage.Current())
 }
 
-// feedsAllPeers reports whether every peer is connected, and every peer's disk is known to get all writes. A
-// client that is away counts too, because its applications may wait for the data as they are now. Data that an
-// administrator has preferred to newer ones need a generation of their own, or the informants would outdate them.
+// feedsAllPeers reports whether every peer is connected, and every peer's disk is known to get all writes. A client
+// that is away counts too, because its applications may wait for the data as they are now. The result is also false for
+// data that an administrator has preferred to newer ones: they need a generation of their own, or the current voters
+// would outdate them.
 func (d *Device) feedsAllPeers() bool {
 	for _, p := range d.peerDevices() {
 		switch {
@@ -59,7 +61,7 @@ func (d *Device) beginWhileWhole() {
 
 // storeGenerationOfAdmin stores the generation that an administrator has begun while no peer was connected. No other
 // node has seen that generation, so a new generation that was due is no longer needed. Under quorum the new generation
-// stays due, because the administrator's generation has no informants.
+// stays due, because no voter knows of the administrator's.
 func (d *Device) storeGenerationOfAdmin(then func(ok bool)) {
 	c, gen, losses := d.c, d.lineage.Exposed(), d.c.cluster.losses
 	d.store.Sync(func(ok bool) {

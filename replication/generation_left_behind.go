@@ -5,30 +5,31 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file keeps the lost disk of a pair's Primary from passing for equal to the peer's disk.
+// This file keeps the lost disk of a pair's Primary from looking equal to the peer's disk.
 //
-// A disk that has failed often cannot store that it is Inconsistent, and may work again after a reboot. It would
-// then win the handshake as the disk of a crashed Primary, and overwrite writes that only the peer has. Only a new
-// generation on the peer's disk prevents that. So the peer reports when it has stored that generation, and the
-// Primary waits for the report before it answers a write or a flush that its own disk has not done.
+// A disk that has failed often cannot store that it is Inconsistent, and may work again after a reboot. It would then
+// win the handshake as the disk of a crashed Primary, and overwrite writes that only the peer has. Only a new
+// generation on the peer's disk prevents that. So the peer acknowledges that it has stored that generation, with the
+// flag wire.StateLeftBehind. The Primary waits for this ack before it answers a write or a flush that its own disk has
+// not done.
 
-// This part has the Primary wait for the report.
+// This part has the Primary wait for the ack.
 
-// lacksReport reports whether a request that only the peer has done must not succeed yet, because our lost disk
-// could still pass for equal to the peer's.
+// lacksLeftBehindAck reports whether a request that only the peer has done must not succeed yet, because our lost disk
+// could still look equal to the peer's.
 func (d *Device) lacksReport() bool {
 	p := d.onlyPeer()
 	return d.disk < state.Negotiating && p != nil && p.reportsLeavingBehind() && !p.hasLeftOursBehind
 }
 
-// reportMayCome reports whether it is worth waiting for the peer to report its new generation: the peer is
-// established with an UpToDate disk, and no forced demotion is failing our requests.
+// leftBehindAckMayCome reports whether it is worth waiting for the ack: the peer is established with an UpToDate disk,
+// and no forced demotion is failing our requests.
 func (d *Device) reportMayCome() bool {
 	p := d.onlyPeer()
 	return p.established() && p.disk == state.UpToDate && !d.c.failIO
 }
 
-// holdForReport keeps a request unanswered until the report has come, or can no longer come.
+// holdForLeftBehindAck keeps a request unanswered until the ack has come, or can no longer come.
 func (d *Device) holdForReport(r *Request) {
 	if r.hold {
 		return
@@ -38,16 +39,16 @@ func (d *Device) holdForReport(r *Request) {
 	d.c.soon(0, func() bool { return !d.lacksReport() || !d.reportMayCome() }, d.c.releaseHeld)
 }
 
-// hearLeftBehindFlag takes the report from the peer's P_STATE.
+// hearLeftBehindFlag takes the ack from the peer's P_STATE.
 func (p *PeerDevice) hearLeftBehindFlag(w wire.StateWord) {
 	p.hasLeftOursBehind = w.Has(wire.StateLeftBehind)
 	p.dev.c.mayProceed = true
 }
 
-// This part has the Primary's peer send the report.
+// This part has the Primary's peer send the ack.
 
-// reportsLeavingBehind reports whether the two nodes are a pair that uses the report described at the top of this
-// file. In a cluster the Primary begins the generation itself, and waits until all followers have stored it.
+// reportsLeavingBehind reports whether the two nodes are a pair that uses the ack described at the top of this file. In
+// a cluster the Primary begins the generation itself, and waits until all followers have stored it.
 func (p *PeerDevice) reportsLeavingBehind() bool {
 	return !p.dev.c.isCluster() && p.conn.tellsOfDisksLeftBehind()
 }
@@ -65,7 +66,7 @@ func (p *PeerDevice) isLeftBehind() bool {
 	return p.servesDisklessPrimary() && !d.lineage.HoldsWrites() && (d.disk != state.UpToDate || !d.peerHasOurs())
 }
 
-// reportLeftBehind sends the reports that are due.
+// reportLeftBehind sends the acks that are due.
 func (c *Core) reportLeftBehind() {
 	if c.isCluster() {
 		return
@@ -77,8 +78,8 @@ func (c *Core) reportLeftBehind() {
 	}
 }
 
-// reportLeftBehind sends the report when it is due. It also begins the generation if no event has done so, because
-// the Primary's requests would otherwise wait without end.
+// reportLeftBehind sends the ack when it is due. It also begins the generation if no event has done so, because the
+// Primary's requests would otherwise wait without end.
 func (p *PeerDevice) reportLeftBehind() {
 	if !p.servesDisklessPrimary() || p.toldLeftBehind && p.isLeftBehind() {
 		return
@@ -90,7 +91,7 @@ func (p *PeerDevice) reportLeftBehind() {
 	}
 }
 
-// leftBehindFlag returns the flag with which each later P_STATE repeats the report, for as long as it is true.
+// leftBehindFlag returns the flag with which each later P_STATE repeats the ack, for as long as it is true.
 func (p *PeerDevice) leftBehindFlag() wire.StateWord {
 	p.toldLeftBehind = p.toldLeftBehind && p.isLeftBehind()
 	return wire.StateWord(0).WithFlag(wire.StateLeftBehind, p.toldLeftBehind)

@@ -6,7 +6,7 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// A new generation by hand is for a node that is not connected, or has nothing yet.
+// new-current-uuid is allowed only on a node that is not connected, or has no data yet.
 func TestNewCurrentUUIDNeedsStandAlone(t *testing.T) {
 	r := newRig(t)
 	r.pair()

@@ -36,9 +36,9 @@ func (r *rig) ran(name string) bool {
 	return false
 }
 
-// A peer whose generations look as if it had written alone after a resync whose end it
-// missed may only become target if it gives that up: so does a Primary that lost its disk
-// in that state and attaches it again, since its applications see our data.
+// A peer's generations suggest that it has written alone after a resync whose end it missed. It may become the target
+// only if it discards those writes. A Primary that lost its disk in that state and attaches it again does so, because
+// its applications see our data.
 func TestOverChanges(t *testing.T) {
 	for flags, want := range map[uint64]state.Repl{0: state.Off, wire.UUIDFlagDiscardMyData: state.WFBitMapS} {
 		r := newRig(t)
@@ -70,8 +70,8 @@ func TestOverChangesInvalidated(t *testing.T) {
 	}
 }
 
-// A node whose engine died counts as a Primary before it is one again, which its peer does
-// not know: where policies then want either to be the target, they part.
+// A node whose engine has died counts as a Primary before it has resumed, which its peer does not know. If the policies
+// then disagree on the target, the nodes find a split brain.
 func TestResumedAndPolicies(t *testing.T) {
 	for resumed, want := range map[bool]state.Repl{false: state.WFBitMapS, true: state.Off} {
 		r := newRig(t)
@@ -94,8 +94,8 @@ func TestResumedAndPolicies(t *testing.T) {
 	}
 }
 
-// The peer decides by the role that we told it. Where ours leads elsewhere nobody may go on:
-// both would be the source.
+// The peer's handshake uses the role that we have announced. If our present role gives another result, the connection
+// must end, because both nodes would be the source.
 func TestRoleUntold(t *testing.T) {
 	split := wire.UUIDs{Current: rigUUID + 0x200, Bitmap: rigUUID, DirtyBits: 3}
 	crashed := wire.UUIDs{Current: rigUUID + 0x100, Bitmap: rigUUID, Flags: wire.UUIDFlagCrashedPrimary}
@@ -132,8 +132,8 @@ func TestRoleUntold(t *testing.T) {
 	}
 }
 
-// A node whose engine died does not become Primary beside a peer with newer data because
-// rr-conflict has it connect again and again.
+// A node whose engine has died does not resume as Primary beside a peer with newer data, although rr-conflict makes it
+// reconnect again and again.
 func TestResumedRetries(t *testing.T) {
 	r := newRig(t)
 	r.net.RRConflict = uint32(uuid.ASBRetryConnect)

@@ -14,9 +14,8 @@ import (
 // This file sends and receives the generations in DRBD 9's dialect, and converts ours to and from the table
 // that DRBD 9's rules work on.
 
-// The generations of a volume are stored in the same way for both dialects. Device.lineage has our own and those
-// toward the configured peers, and the superblock has the rest. DRBD 9's rules need all of them together, as
-// a uuid9.Table.
+// The generations of a volume are stored in the same way for both dialects. Device.gens has our own and those toward
+// the configured peers, and the superblock has the rest. DRBD 9's rules need all of them together, as a uuid9.Table.
 
 // generations returns a copy of all generations of the volume as one table.
 func (d *Device) generations() *uuid9.Table {
@@ -31,7 +30,7 @@ func (d *Device) generations() *uuid9.Table {
 	return t
 }
 
-// keepGenerations stores a changed table back into Device.lineage and the superblock. The caller must have the
+// setGenerations stores a changed table back into Device.gens and the superblock in memory. The caller must have the
 // superblock written.
 func (d *Device) keepGenerations(t *uuid9.Table) {
 	d.store.KeepTable(t)
@@ -46,7 +45,7 @@ func (d *Device) keepGenerations(t *uuid9.Table) {
 	})
 }
 
-// cluster returns what the rules of uuid9 need to know about the other nodes.
+// uuidCluster returns what the rules of uuid9 need to know about the other nodes.
 func (d *Device) cluster() *uuid9.Cluster {
 	c := &uuid9.Cluster{Dagtag: d.c.nine.dagtag}
 	for _, p := range d.peerDevices() {
@@ -146,8 +145,8 @@ func (d *Device) hearOfOthers(p *PeerDevice) {
 	}
 }
 
-// rememberAncestors keeps in our history what a peer of our generation knows of absent disks. The next superblock
-// stores it.
+// rememberAncestors adds to our history the generations of absent disks that a peer of our generation knows. The next
+// superblock write stores them.
 func (d *Device) rememberAncestors(said *uuid9.Said) {
 	if !d.attached() {
 		return
@@ -195,9 +194,9 @@ func (c *Core) onCurrentUUID(_ *Connection, p *PeerDevice, ev *Event) error {
 	return nil
 }
 
-// hearExposedInPair follows the generation that the other node of a pair shows without a disk. weak are the nodes
-// that do not get its writes. We never go back to the generation that we have left, because the Primary's old disk
-// would then pass for equal to ours.
+// hearExposedInPair follows the generation that the other node of a pair shows without a disk. weak are the nodes that
+// do not get its writes. We never go back to the generation that we have left, because the Primary's old disk would
+// then look equal to ours.
 func (p *PeerDevice) hearExposedInPair(gen uint64, weak nodes.Set) {
 	d, n := p.dev, p.conn
 	p.exchange().said, p.exchange().heard.Shown = nil, gen

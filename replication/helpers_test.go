@@ -51,7 +51,7 @@ func TestPrimaryDegraded(t *testing.T) {
 	}
 }
 
-// What the exit code of fence-peer does, by policy.
+// Each exit code of fence-peer has its effect under each fencing policy.
 func TestFencePeer(t *testing.T) {
 	for _, x := range []struct {
 		exit int32

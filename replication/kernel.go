@@ -10,8 +10,8 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file connects a kernel node to the rules of a cluster. Package kernelpeer decides what the kernel's
-// packets mean and what it has to be told; here are the comparisons that follow, and the sending.
+// This file adapts a peer that runs kernel DRBD to the rules of a cluster. Package kernelpeer decides what the kernel's
+// packets mean and what it has to be told. This file compares the generations and sends the packets.
 
 // decideAsKernel compares the generations that both nodes have announced, as the kernel peer does, and notes
 // the direction of the resync.
@@ -91,9 +91,9 @@ func (p *PeerDevice) kernelShows(gen uint64, begun bool, weak nodes.Set) {
 	}
 }
 
-// followDiskless updates our idea of the generation of a diskless kernel. Such a node silently moves on to the
-// generation of its UpToDate peers, and does not announce it at a promotion either. As one of two Primaries it is just as
-// silent about a generation that the other one begins. While our disk is being synchronised, we go by our source.
+// followDiskless updates the generation that we assume for a diskless kernel. Such a node moves on to the generation of
+// its UpToDate peers without saying so, even at a promotion. As one of two Primaries it does not announce a generation
+// that the other one begins either. While our disk is a resync target, we go by our source.
 func (p *PeerDevice) followDiskless() {
 	d, w := p.dev, p.exchange()
 	if !p.conn.decidesResyncsItself() || w.claimedDisk > state.Failed {
@@ -257,9 +257,9 @@ func (p *PeerDevice) clusterFlags(u *wire.UUIDs110) {
 	}
 }
 
-// learnThatDiskIsCurrent is for a resuming Primary whose disk a fencing policy keeps Consistent. A kernel with an UpToDate
-// disk would overwrite ours. But if that disk has our generation and no writer, it shows that nobody has gone on without
-// us, as it would in verdictAtRest. The result says whether we have just learnt that.
+// confirmDiskIsCurrent runs on a resuming Primary whose disk a fencing policy keeps Consistent. A kernel with an
+// UpToDate disk would overwrite ours. But if the kernel's disk has our generation and no writer, nobody has gone on
+// without us, as in verdictWithoutPrimary. The result is true if this call has shown our disk to be current.
 func (p *PeerDevice) learnThatDiskIsCurrent() bool {
 	d, w := p.dev, p.exchange()
 	if !d.c.resuming || !p.conn.decidesResyncsItself() || d.disk != state.Consistent || d.place.knownCurrent || w.said == nil {

@@ -8,10 +8,10 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file deals with bits toward a kernel that has our generation and an UpToDate disk. No stamp can show whether
-// the two disks are equal, and the kernel takes that for granted. We doubt such a disk if our bits may stand for a
-// difference (PeerDevice.dirtyInSameGeneration). Those bits are kept, and their blocks are copied. Under protocol C both
-// disks have all answered writes, so either may be the source.
+// This file handles dirty bits toward a kernel that has our generation and an UpToDate disk. A kernel has no stamp that
+// could show whether the two disks are equal, and assumes that they are. We call such a disk suspect if our bits may
+// stand for a real difference (PeerDevice.dirtyInSameGeneration). Those bits are kept, and their blocks are copied.
+// Under protocol C both disks have all answered writes, so either may be the source.
 
 // isWholeKernel reports whether the peer is a connected kernel whose disk is consistent.
 func (p *PeerDevice) isWholeKernel() bool {
@@ -23,15 +23,16 @@ func (p *PeerDevice) isInconsistentKernel() bool {
 	return p.established() && p.conn.decidesResyncsItself() && p.exchange().claimedDisk == state.Inconsistent
 }
 
-// isDoubtedKernel reports whether the peer is a kernel with an UpToDate disk of our generation, which we doubt.
+// isSuspectKernel reports whether the peer is a kernel with an UpToDate disk of our generation that may differ from
+// ours all the same.
 func (p *PeerDevice) isDoubtedKernel() bool {
 	return p.dirtyInSameGeneration && p.isWholeKernel() && p.disk == state.UpToDate && p.weight() > 0 &&
 		uuid.Same(p.peerStanding().Gen, p.dev.lineage.Current())
 }
 
-// settleDoubt asks a doubted kernel for a resync of the marked blocks, as invalidate and invalidate-remote do. Below
-// protocol level 120 that has to wait for the next connection; see kernelpeer.Sender. The blocks that a verify has
-// marked wait for an administrator to choose their direction.
+// resyncSuspectKernel asks a suspect kernel for a resync of the marked blocks, as invalidate and invalidate-remote do.
+// Below protocol level 120 that has to wait for the next connection; see kernelpeer.Sender. The blocks that a verify
+// has marked wait for an administrator to choose their direction.
 func (p *PeerDevice) settleDoubt() {
 	d, c, w := p.dev, p.dev.c, p.exchange()
 	isIdle := p.repl == state.Established && !w.offer.Received && !p.recv.active
@@ -48,8 +49,8 @@ func (p *PeerDevice) settleDoubt() {
 	})
 }
 
-// isRemedyObsolete reports whether settleDoubt has asked for a resync that it would not ask for now. The doubt may have
-// ended while the request waited, or the target may have been promoted.
+// isSuspectResyncObsolete reports whether resyncSuspectKernel has asked for a resync that it would not ask for now. The
+// suspicion may have ended while the request waited, or the target may have been promoted.
 func (p *PeerDevice) isRemedyObsolete() bool {
 	asked := p.exchange().kernel.Asked()
 	if asked == kernelpeer.NoResync {
@@ -58,21 +59,22 @@ func (p *PeerDevice) isRemedyObsolete() bool {
 	return !p.isDoubtedKernel() || p.exchange().kernel.DirectionBetween(p.between(), p.dev.c.now) != asked
 }
 
-// between collects what decides the direction of a resync with a doubted kernel.
+// directionFacts collects what decides the direction of a resync with a suspect kernel.
 func (p *PeerDevice) between() *kernelpeer.Between {
 	return &kernelpeer.Between{Mine: p.ourStanding(), Theirs: p.peerStanding(), PeerIsLower: p.conn.peer < p.dev.c.cfg.NodeID}
 }
 
-// reviewDoubtAt makes the cluster's rules due when a wait for the kernel ends, or is replaced by another one. A time of 0
-// stands for no wait.
+// reviewSuspicionAt makes the cluster's rules due when a wait for the kernel ends, or is replaced by another one. A
+// time of 0 means that there is no wait.
 func (p *PeerDevice) reviewDoubtAt(at int64) {
 	if c, kernel := p.dev.c, &p.exchange().kernel; at != 0 {
 		c.whenOrAt(at, func() bool { return !kernel.WaitsUntil(at) }, c.markRulesDue)
 	}
 }
 
-// doubtOnMeeting is called when we compare generations with a kernel. If its disk has come to our generation out of our
-// sight, the generation says nothing of writes that only one of the two disks has.
+// suspectOnConnect is called when we compare generations with a kernel. It makes the kernel's disk suspect if that has
+// reached our generation while we were disconnected, and we have bits toward it. The generation then says nothing about
+// writes that only one of the two disks has.
 func (p *PeerDevice) doubtOnMeeting() {
 	said := p.exchange().said
 	if p.weight() > 0 && said.Flags&wire.UUIDFlagInconsistent == 0 && uuid.Same(said.Current, p.dev.lineage.Current()) {
@@ -80,8 +82,8 @@ func (p *PeerDevice) doubtOnMeeting() {
 	}
 }
 
-// doubtThirdNodes is called at the end of a resync from this peer, before our disk takes the peer's generation. Our
-// bits toward the other nodes stand for the blocks that the resync has written.
+// suspectThirdNodes decides which other kernels are suspect at the end of a resync from this peer. Our bits toward them
+// stand for the blocks that the resync has written. It must be called before our disk takes the peer's generation.
 func (p *PeerDevice) doubtThirdNodes() {
 	d, w := p.dev, p.exchange()
 	end := kernelpeer.ResyncEnd{InOneGeneration: uuid.Same(d.lineage.Current(), w.said.Current),
@@ -120,7 +122,8 @@ func (c *Core) onPeersInSync(_ *Connection, p *PeerDevice, ev *Event) error {
 	return nil
 }
 
-// trustNamedNodes ends the doubts that a resync from this peer has just left, as far as the peer has named the nodes.
+// trustNamedNodes ends the suspicion that a resync from this peer has left, for the nodes that the peer has named in
+// P_PEERS_IN_SYNC.
 func (p *PeerDevice) trustNamedNodes() {
 	c := p.dev.c
 	for q := range p.dev.members() {
@@ -131,7 +134,8 @@ func (p *PeerDevice) trustNamedNodes() {
 	}
 }
 
-// trustSource ends a doubt that we have left to the source of our last resync, once that source has had time to settle it.
+// trustSource ends a suspicion that the source of our last resync has to resolve, once that source has had the time to
+// do so.
 func (p *PeerDevice) trustSource() {
 	kernel := &p.exchange().kernel
 	if !kernel.IsLeftToSource() {
@@ -146,11 +150,11 @@ func (p *PeerDevice) trustSource() {
 	}
 }
 
-// trustFollower ends our doubt of a kernel that follows the same Primary as we do. If that Primary has a good disk, it
-// is the only source for its peers, and each of them settles its own doubts with it.
+// trustFollower ends our suspicion of a kernel that follows the same Primary as we do. If that Primary has an UpToDate
+// disk, it is the only source for its peers, and each of them resolves its own differences with it.
 //
-// A node goes on saying that it follows until it notices that its link to the Primary is dead. So the doubt ends only when
-// both have said so for longer than that takes.
+// A node goes on saying that it follows until it notices that its link to the Primary is dead. So the suspicion ends
+// only when both nodes have said so for longer than that takes.
 func (p *PeerDevice) trustFollower() {
 	c, kernel := p.dev.c, &p.exchange().kernel
 	if !p.conn.decidesResyncsItself() {
@@ -164,8 +168,8 @@ func (p *PeerDevice) trustFollower() {
 	p.reviewDoubtAt(until)
 }
 
-// followsOurPrimary reports whether we follow a third node that is Primary with a good disk and has no doubts about us,
-// and the peer names that node as its only writer.
+// followsOurPrimary reports whether we follow a third node that is Primary with an UpToDate disk and is not suspect
+// itself, and the peer names that node as its only writer.
 func (p *PeerDevice) followsOurPrimary() bool {
 	leader := p.dev.directLeader()
 	if !p.dev.place.follows || leader == nil || leader == p {
@@ -174,8 +178,8 @@ func (p *PeerDevice) followsOurPrimary() bool {
 	return !leader.isDoubtedKernel() && p.exchange().heard.Writers == leader.conn.node()
 }
 
-// noteKernelJoins is called when a kernel's disk connects or is being synchronised. If the disk then turns out to have
-// missed a write that is pending now, that does not show that it has lost its Primary.
+// noteKernelJoins is called when a kernel's disk connects or is being synchronised. The disk may miss the writes that
+// are pending now, and that must not be taken as a sign that it has lost its Primary.
 func (p *PeerDevice) noteKernelJoins() {
 	p.exchange().kernel.NoteWrite(false)
 	for w := range p.dev.pendingWrites(p.conn) {
@@ -183,7 +187,8 @@ func (p *PeerDevice) noteKernelJoins() {
 	}
 }
 
-// noteWhetherKernelHas follows a P_PEER_ACK, which says that the nodes in has have the write w.
+// noteWhetherKernelHas records whether the kernel peer has the write w. has are the nodes that a P_PEER_ACK lists for
+// it.
 func (p *PeerDevice) noteWhetherKernelHas(w *gotWrite, has nodes.Set) {
 	missed := has&p.conn.node() == 0
 	p.exchange().kernel.NoteWrite(missed && w.joined&p.conn.node() == 0)

@@ -45,7 +45,7 @@ func (d *Device) backingDevice() store.Device {
 		SkipsFlushes: !d.conf.MDFlushes}
 }
 
-// carryOut issues the I/O that the store asks for, or draws the consequences of work that has ended.
+// carryOut issues the I/O that the store asks for, or handles the result of work that has ended.
 func (d *Device) carryOut(todo *store.Todo) {
 	c := d.c
 	for _, w := range todo.Writes {
@@ -77,11 +77,11 @@ func (d *Device) carryOut(todo *store.Todo) {
 // onMetaDone handles the completion of a meta-data write.
 func (c *Core) onMetaDone(ev *Event) {
 	d := c.device(uint16(ev.ID.index()))
-	if !d.store.IsApart() || int(d.local) == d.watch.lookReads { // A meta disk that works says nothing of the data disk.
+	if !d.store.IsApart() || int(d.local) == d.watch.lookReads { // Progress of an external meta disk says nothing about the data disk.
 		d.watch.completions++
 	}
 	flushedData := d.store.IsWritingDurably() && d.conf.MDFlushes && !d.store.IsApart()
-	if ev.Errno != 0 && ev.Errno != errNoSpace && flushedData { // A want of space stops the write, and not its flush.
+	if ev.Errno != 0 && ev.Errno != errNoSpace && flushedData { // ENOSPC fails the write, not its flush.
 		d.flushResult(ev.Errno)
 	}
 	d.carryOut(d.store.WriteDone(d.backingDevice(), int(ev.ID.gen()), ev.Errno == 0))

@@ -9,7 +9,8 @@ import (
 
 // This file names nodes in the texts that people read. No rule depends on it.
 
-// nameOf gives the node-id only of a node whose name is not known, such as a former peer.
+// nameOf returns the name of a node for a message. It gives the node-id only if the name is not known, as for a former
+// peer.
 func (c *Core) nameOf(node uint8) string {
 	switch n := c.connOf(node); {
 	case node == c.cfg.NodeID:
@@ -22,7 +23,7 @@ func (c *Core) nameOf(node uint8) string {
 	return "node-id " + strconv.Itoa(int(node))
 }
 
-// name is the peer's.
+// name returns the peer's name for a message.
 func (n *Connection) name() string { return n.c.nameOf(n.peer) }
 
 // namesOf returns a list such as "this node, beta and the witness".
@@ -42,7 +43,7 @@ func (c *Core) namesOf(set nodes.Set) string {
 // nameOfFirst names one node of a set that is not empty.
 func (c *Core) nameOfFirst(set nodes.Set) string { return c.namesOf(set & -set) }
 
-// voteFolders says where some nodes keep their votes.
+// voteFolders describes for a message where the given nodes store their votes.
 func (c *Core) voteFolders(set nodes.Set) string {
 	var folders []string
 	for _, n := range c.connections() {

@@ -211,17 +211,17 @@ type Config struct {
 
 	// AskSize makes the core ask through Effects.Resize before it follows a peer's resize.
 	AskSize bool
-	// AskAccess makes the core ask through Effects.Knock before it fails a request on a Secondary.
+	// AskAccess makes the core ask through Effects.AccessQuery before it fails a request on a Secondary.
 	AskAccess bool
-	// AskOpeners makes the core ask through Effects.Knock before it consents to a peer's promotion.
+	// AskOpeners makes the core ask through Effects.AccessQuery before it consents to a peer's promotion.
 	AskOpeners bool
 	// KeepsVotes says that the shell carries out Effects.Votes. Without it no volume has a record.
 	KeepsVotes bool
 	// KeepsGeneration says that the shell carries out a StoreVote of a generation. Without it a restart makes the node
 	// forget for which data it has voted.
 	KeepsGeneration bool
-	// OnlyVotes says that the node never has data, and is one of hundreds in its process. It keeps no room for requests,
-	// and pings a Primary early only when another peer has pinged.
+	// OnlyVotes says that the node is a witness: it never has data, and is one of hundreds in its process. It allocates
+	// nothing for requests, and pings a Primary early only when another peer has pinged.
 	OnlyVotes bool
 	// Report makes Effects.States list every state that the resource passes through.
 	Report bool

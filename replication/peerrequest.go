@@ -12,7 +12,7 @@ import (
 
 // This file defines a request that is done for a peer, and the pool that such requests come from.
 
-// checksum is a digest that waits to be compared with another one.
+// digest is the hash of a block, kept until it is compared with another one.
 type checksum struct {
 	n uint8
 	b [wire.MaxDigest]byte
@@ -32,7 +32,7 @@ const (
 	prOVCompare               // VerifyS: the digest has arrived, and our own block is being read.
 	prOVRead                  // VerifyT: a block is being read for its digest.
 	prOVResult                // VerifyT: the digest was sent, and we wait for the result.
-	prLook                    // A read for a peer's look. Its flags are those of the P_LOOK.
+	prLook                    // A read for a peer's comparison. Its flags are those of the P_COMPARE.
 )
 
 // maxPeerRequests limits how many requests of peers may be in flight. Their data streams are paused before

@@ -39,7 +39,7 @@ func withPeers(t *testing.T, n int, set func(*rig)) *rig {
 	return r
 }
 
-// ack has peers report a write.
+// ack makes peers acknowledge a write.
 func (r *rig) ack(tag uint16, peers ...int) {
 	for _, i := range peers {
 		for k := len(r.sent) - 1; k >= 0; k-- {
@@ -52,10 +52,10 @@ func (r *rig) ack(tag uint16, peers ...int) {
 	}
 }
 
-// write writes a block of a tag's own.
+// write writes to the block that belongs to a tag.
 func (r *rig) write(tag uint16) { r.request(OpWrite, tag, unit.Sector(tag)*64, 4096) }
 
-// barrier has a peer report the oldest barrier that it has not reported.
+// barrier makes a peer acknowledge its oldest unacknowledged barrier.
 func (r *rig) barrier(peer, epoch int) {
 	for _, o := range r.sent {
 		if p := &o.Packet; int(o.Conn) == peer && p.Code == wire.PBarrier {
@@ -75,8 +75,8 @@ func (r *rig) barrier(peer, epoch int) {
 	r.t.Fatalf("peer %d got no such barrier", peer)
 }
 
-// A Primary without a disk has its flush answered when each peer has reported what it
-// owes, whichever epochs those are.
+// A diskless Primary's flush is answered when each peer has acknowledged its outstanding epochs, even if they differ
+// between the peers.
 func TestFlushOfEpochsThatDiffer(t *testing.T) {
 	for _, n := range []int{2, 3, 5} {
 		r := withPeers(t, n, nil)
@@ -116,7 +116,7 @@ func TestFlushOfEpochsThatDiffer(t *testing.T) {
 	}
 }
 
-// What a barrier ack costs doesn't hang on what another peer owes.
+// The cost of a barrier ack does not depend on the backlog of another peer.
 func BenchmarkBarrierAck(b *testing.B) {
 	for _, behind := range []int{10, 8000} {
 		b.Run(fmt.Sprint(behind), func(b *testing.B) {
@@ -157,8 +157,8 @@ func backlog(b *testing.B, behind int) *Core {
 	return c
 }
 
-// I/O that fencing froze goes on when each peer is back or fenced, and not before; a
-// write that was on its way to all of them is answered then.
+// I/O that fencing has suspended resumes when each peer is back or fenced, and not before. A write that was in flight
+// to all of them is answered then.
 func TestWriteKeptForSeveral(t *testing.T) {
 	for _, n := range []int{2, 3, 5} {
 		r := withPeers(t, n, func(r *rig) { r.net.Fencing = FPStonith })
@@ -189,8 +189,7 @@ func TestWriteKeptForSeveral(t *testing.T) {
 	}
 }
 
-// Each peer that is lost lacks what is written from then on: it gets a generation of its own, and
-// the superblock says since when it counts.
+// Each lost peer lacks all later writes. A new generation begins for each, and the superblock has its bitmap UUID.
 func TestGenerationPerPeer(t *testing.T) {
 	for _, n := range []int{2, 3, 5} {
 		r := withPeers(t, n, nil)

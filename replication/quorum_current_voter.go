@@ -10,20 +10,22 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// A Primary's quorum may rest on nodes that do not get its writes: tie-breakers, nodes whose disk is
-// detached, and targets of a resync. Such a node could give its next vote to a disk that lacks those
-// writes. So every node is an informant: it remembers the newest generation that was in use, and tells
-// each peer whose data are older. A Primary answers no write in a new generation before all of its
-// peers are informants of that generation. Any later quorum then contains a node that knows of it.
+// This file keeps a quorum from using old data (rule 26).
 //
-// An informant only reports generations that it has seen to be ancestors of the newest one. What it does
-// not recognise it leaves alone, so an informant that was away for long never outdates a good disk.
+// A Primary's quorum may rest on nodes that do not get its writes: tie-breakers, nodes whose disk is detached, and
+// targets of a resync. Such a node could give its next vote to a disk that lacks those writes. So every node remembers
+// the newest generation that was in use, and tells each peer whose data are older. A node that knows the newest
+// generation is called a current voter, whether or not it has the data. A Primary answers no write in a new generation
+// before all of its peers know that generation. Any later quorum then contains a current voter.
 //
-// A node that is meant to have a disk also stores that knowledge (quorum_current_voter_stored.go). A tie-breaker may lose it
-// without harm. A disk that has lost its tie-breaker does not get quorum back from it, and keepsQuorumInTie keeps the
-// tie-breaker itself from using that disk.
+// A voter calls a generation old only if it has seen it among the ancestors of the newest one. So a voter that was away
+// for long never outdates a good disk.
+//
+// A node that is meant to have a disk also stores that knowledge (quorum_current_voter_stored.go). A tie-breaker may
+// lose it without harm. A disk that has lost its tie-breaker does not get quorum back from it, and keepsQuorumInTie
+// keeps the tie-breaker itself from using that disk.
 
-// informant is what a volume remembers of the generations that were in use.
+// currentVoter is what a volume remembers of the generations that were in use.
 type informant struct {
 	cluster.Informant
 
@@ -49,7 +51,8 @@ func (p *PeerDevice) prevails() bool {
 	return w.ruledKin == uuid9.Older && !w.losesUnasked && uuid.Same(w.losingGeneration, p.dev.lineage.Current())
 }
 
-// rememberSettled notes the settled generation that the Primary with the given node-id uses.
+// rememberSettled remembers gen as the newest generation. It is settled, which means stable on all followers of the
+// Primary with the given node-id.
 func (d *Device) rememberSettled(gen uint64, primary uint8) {
 	w := &d.place.informant
 	if w.IsNewest(gen) || w.IsSuperseded(gen) || primary != d.c.cfg.NodeID && d.isDeadEnd(gen) {
@@ -88,8 +91,8 @@ func (d *Device) descentOf(gen uint64) *uuid9.Said {
 	return fallback
 }
 
-// rememberPeersData notes the settled generation that a peer's standing names. It runs before we echo that
-// standing, so the echo tells the peer that we are an informant.
+// rememberPeersData remembers the settled generation that a peer's status report names. It runs before we echo that
+// report, so the echo tells the peer that we know the generation.
 func (p *PeerDevice) rememberPeersData() {
 	d, w, heard := p.dev, &p.dev.place.informant, &p.exchange().heard
 	if !p.established() || !heard.Is(standing.Settled) || p.givesWay() {
@@ -103,7 +106,7 @@ func (p *PeerDevice) rememberPeersData() {
 	}
 	wasKnown := w.IsNewest(heard.Shown)
 	d.rememberSettled(heard.Shown, p.conn.peer)
-	isNews := !wasKnown && w.IsNewest(heard.Shown) // A generation that we refuse would be news at every standing.
+	isNews := !wasKnown && w.IsNewest(heard.Shown) // Otherwise a generation that we refuse would be new at every report.
 	if isNews && heard.Disk < state.Inconsistent && d.disk == state.UpToDate && d.c.countsVotes() {
 		w.relaying = true
 		d.askMembers()
@@ -131,7 +134,7 @@ func (d *Device) rememberLeavingDisk() {
 		return // While there is a Primary, the Primary says which generation is settled.
 	}
 	if _, stored, _ := d.store.LastStored(); d.disk == state.Failed && !uuid.Same(stored, d.lineage.Current()) {
-		return // No disk may ever have stored this generation, and an informant of it would refuse all current disks.
+		return // No disk may ever have stored this generation. If we remembered it, we would refuse all current disks.
 	}
 	if descent := d.descent(); d.place.informant.ContinuesIn(descent) {
 		d.place.informant.Newest = descent
@@ -151,8 +154,8 @@ func (p *PeerDevice) supersededGeneration() uint64 {
 	return 0
 }
 
-// knowsOfNewer reports whether we or a peer know that the cluster has gone on from gen. The record's word always
-// holds (rule 7). That of an informant does not hold where all disks are there to be compared, because an administrator
+// knowsOfNewer reports whether we or a peer know that the cluster has gone on from gen. The record always decides (rule
+// 7). What a voter remembers does not count while all disks are connected and can be compared, because an administrator
 // may have discarded the newer data.
 func (d *Device) knowsOfNewer(gen uint64) bool {
 	if !d.isCurrent(gen) {
@@ -165,8 +168,9 @@ func (d *Device) knowsOfNewer(gen uint64) bool {
 	return (d.place.informant.IsSuperseded(gen) || d.anyMember(says)) && !d.disksDecide()
 }
 
-// overtaken reports whether we are a Primary whose data an informant knows to be old. Such a Primary has
-// no quorum. Beside a second Primary the news may only have come before that Primary's own word.
+// overtaken reports whether we are a Primary whose data some voter knows to be old. Such a Primary has no quorum. With
+// a second Primary the result is false, because the voter may merely have heard of that Primary's new generation before
+// us.
 func (d *Device) overtaken() bool {
 	pl := &d.place
 	if !pl.leads {
@@ -176,11 +180,11 @@ func (d *Device) overtaken() bool {
 	return isOld && !d.hasSecondPrimary() && pl.survivorDeadline == 0
 }
 
-// isDeadEnd reports whether we remember that the cluster went on from the parent of gen in another generation.
-// No Primary may use gen then, whether it is a peer or this node. Under a record generations do not fork.
+// isDeadEnd reports whether gen has forked off: we remember that the cluster went on from its parent in another
+// generation. No Primary may use gen then, whether it is a peer or this node. Under a record generations do not fork.
 func (d *Device) isDeadEnd(gen uint64) bool { return !d.recorded() && d.place.informant.IsSibling(gen) }
 
-// reachesRememberedData reports whether a peer's whole disk has the generation that we remember, or a later one.
+// reachesRememberedData reports whether a peer's consistent disk has the generation that we remember, or a later one.
 // No administrator has discarded those data then, so a dead end stays one even if all disks are connected (rule 26).
 func (d *Device) reachesRememberedData() bool {
 	return d.anyMember(func(p *PeerDevice) bool {
@@ -197,7 +201,8 @@ func (d *Device) chooseOwnBranch() {
 	}
 }
 
-// needsInformants reports whether our quorum may rest on a node that does not have our generation on disk.
+// needsCurrentVoters reports whether our quorum may rest on a node that does not have our generation on disk, and so
+// has to be told of it.
 func (d *Device) needsInformants() bool {
 	if !d.c.countsVotes() {
 		return false

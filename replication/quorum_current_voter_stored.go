@@ -11,20 +11,22 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file keeps an informant's knowledge on stable storage while the volume has no record (rule 26).
+// This file stores the newest generation that a voter knows, while the volume has no record (rule 26).
 //
 // The invariant is that every quorum has a node which knows the generation of the last answered write. Any two quorums
-// have a node in common, but that node may have been restarted in between. Its disk need not remind it, because the disk
-// may be old, Inconsistent or gone. So a Primary that leaves a disk behind answers no write in a new generation until the
-// nodes that have stored that generation beside their vote are a quorum. Under a record the votes themselves name it.
+// have a node in common, but that node may have been restarted in between. It cannot rely on its disk to remember,
+// because the disk may be old, Inconsistent or gone. So a Primary that leaves a disk behind answers no write in a new
+// generation until a quorum of nodes has stored that generation beside their votes. Under a record the votes themselves
+// name it.
 //
-// The Primary waits in the same way before it goes on from a generation, because an informant recognises only the first
+// The Primary waits in the same way before it goes on from a generation, because a voter recognises only the first
 // generation of a dead end.
 
 // generationRetry is how long a node waits after it has failed to store a generation, in nanoseconds.
 const generationRetry = 1e9
 
-// generationFile is the state of the file in which a volume stores informant.Newest. A nil generation is an empty file.
+// generationFile is the state of the file in which a volume stores currentVoter.Newest. A nil generation is an empty
+// file.
 type generationFile struct {
 	stable    *uuid9.Said
 	writing   *uuid9.Said
@@ -32,8 +34,8 @@ type generationFile struct {
 	isResting bool // The last store has failed, and generationRetry has not passed since.
 }
 
-// recallGeneration gives a new volume the generation that the shell has found for it. A record knows better, because the
-// file is not kept up under a record.
+// loadGeneration gives a new volume the generation that the shell has read from its file. It is not used under a
+// record, because the file is not kept up to date then.
 func (d *Device) recallGeneration(file []byte) {
 	w := &d.place.informant
 	stored, err := uuid9.DecodeDescent(file)
@@ -71,7 +73,7 @@ func (d *Device) storeRemembered() {
 	d.c.out.Votes = append(d.c.out.Votes, StoreVote{Vol: int(d.vol), Of: OfGeneration, Data: uuid9.EncodeDescent(w.Newest)})
 }
 
-// rememberedIsStored takes the shell's answer.
+// rememberedIsStored handles the shell's answer to storeRemembered.
 func (d *Device) rememberedIsStored(ok bool) {
 	c, f := d.c, &d.place.informant.file
 	if !f.isStoring {
@@ -90,7 +92,8 @@ func (d *Device) rememberedIsStored(ok bool) {
 	})
 }
 
-// reliesOnInformants reports whether the volume has quorum without a record, and a place to store a generation.
+// reliesOnCurrentVoters reports whether the volume counts quorum without a record, and the shell can store a
+// generation.
 func (d *Device) reliesOnInformants() bool {
 	return d.c.cfg.KeepsGeneration && d.c.countsVotes() && !d.recorded()
 }
@@ -119,7 +122,7 @@ func (d *Device) asksToStore() bool {
 
 func (p *PeerDevice) asksToStore() bool { return p.exchange().heard.Memory&standing.AsksToStore != 0 }
 
-// memory returns what our standing tells the peer about all this.
+// memory returns the flags of our status report about storing the generation.
 func (p *PeerDevice) memory() (m standing.Memory) {
 	if p.dev.asksToStore() {
 		m |= standing.AsksToStore
@@ -130,8 +133,8 @@ func (p *PeerDevice) memory() (m standing.Memory) {
 	return m
 }
 
-// awaitsStoredInformants reports whether our quorum rests on a node that would forget our generation in a restart. A node
-// that cannot store it thus holds up nobody who has quorum without that node.
+// awaitsStoredCurrentVoters reports whether our quorum rests on a node that has not stored our generation, and would
+// forget it in a restart. A node that cannot store it thus holds up nobody who has quorum without that node.
 func (d *Device) awaitsStoredInformants() bool {
 	if !d.quorate || !d.asksToStore() {
 		return false

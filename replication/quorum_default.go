@@ -46,13 +46,14 @@ func (d *Device) hasTooFewVoters() bool {
 	return members|d.c.self() == configured && d.record.rules.ConfiguredOn(members)&^configured == 0 && !isLast
 }
 
-// awaitsFirstRecord reports whether a peer may have made a first record with our promise, and we have not heard of it.
-// We must not become Primary then: we would go on alone by the pair's rule, while the others had quorum.
+// awaitsFirstRecord reports whether we have promised a term for a first record, and have not heard whether that record
+// was made. We must not become Primary then: we would go on alone by the pair's rule, while the others had quorum.
 func (d *Device) awaitsFirstRecord() bool {
 	return d.c.cfg.Options.Quorum.IsDefault && d.record.rules.IsBeingFounded()
 }
 
-// expectsRecord reports whether an administrator may expect the promise, although no option asks for it.
+// expectsRecord reports whether the resource has the default quorum and enough nodes for a record, so that an
+// administrator may expect one.
 func (d *Device) expectsRecord() bool {
 	return d.c.cfg.Options.Quorum.IsDefault && bits.OnesCount64(uint64(d.configuredNodes()|d.c.strangers())) >= 3
 }

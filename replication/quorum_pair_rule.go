@@ -73,7 +73,7 @@ func (c *Core) followPairRule() {
 	}
 }
 
-// coverByFlags takes from the meta data of a disk that is being attached which absent peers it covers.
+// coverByFlags reads from the meta data of a disk that is being attached which absent peers it covers.
 func (d *Device) coverByFlags() {
 	for _, p := range d.peerDevices() {
 		if p != nil {
@@ -86,7 +86,8 @@ func (p *PeerDevice) coverByFlag() {
 	p.covered = p.dev.store.IsOpen() && p.dev.store.Excuses(int(p.conn.peer)) || p.conn.isFenced
 }
 
-// uncover is for a Secondary that cannot know which disks a Primary writes to.
+// uncover ends our cover of all absent peers. It is called on a Secondary that cannot know which disks a lost Primary
+// writes to.
 func (d *Device) uncover() {
 	for _, p := range d.peerDevices() {
 		if p != nil && !p.established() {
@@ -95,8 +96,9 @@ func (d *Device) uncover() {
 	}
 }
 
-// followOtherPrimary takes a committed transaction, which has reached the given nodes. before are the Primaries that
-// were known until then. While another node is Primary, it may connect to the peers that we cover, and go on with them.
+// followOtherPrimary updates the covers after a committed transaction, which has reached the given nodes. before are
+// the Primaries that were known until then. While another node is Primary, it may connect to the peers that we cover,
+// and go on with them.
 func (c *Core) followOtherPrimary(before, reached nodes.Set) {
 	now, before := c.cluster.knownPrimaries&^c.self(), before&^c.self()
 	if !c.isCluster() || c.inUse() || now|before == 0 {
@@ -115,7 +117,8 @@ func (c *Core) followOtherPrimary(before, reached nodes.Set) {
 	}
 }
 
-// strangers returns the nodes that our peers have in their configuration, and we do not. Only a partial mesh has such.
+// unknownNodes returns the nodes that our peers have in their configuration, and we do not. Only a partial mesh has
+// such nodes.
 func (c *Core) strangers() (set nodes.Set) {
 	if !c.isCluster() {
 		return 0
@@ -158,8 +161,8 @@ func (p *PeerDevice) isAccountedFor() bool {
 	return p.disk >= state.Inconsistent || p.dev.store.IsOpen() && p.gen().Bitmap != 0
 }
 
-// hidesNewerDisk reports whether the peer, which wants to be promoted, would use our data although its own disk is only
-// out of sight and may be newer. The peer cannot know that.
+// hidesNewerDisk reports whether the peer, which wants to be promoted, would use our data although its own detached
+// disk may be newer. The peer cannot know that.
 func (p *PeerDevice) hidesNewerDisk() bool {
 	d := p.dev
 	hasOnlyOurs := !d.anyMember(func(q *PeerDevice) bool { return q.disk >= state.Inconsistent })
@@ -179,7 +182,7 @@ func (c *Core) fenceable() (set nodes.Set) {
 // connectPatience is how long a promotion waits for a peer that it needs, in ns. Scripts run primary right after up.
 const connectPatience = 2e9
 
-// awaitsPeers reports whether the pair's rule needs a peer that may be about to connect. A fail-over by the fence-peer
+// awaitsPeers reports whether the pair's rule needs a peer that may be about to connect. A failover by the fence-peer
 // handler does not wait for a peer that was lost.
 func (c *Core) awaitsPeers() bool {
 	needed := c.uncovered()

@@ -16,7 +16,7 @@ import (
 
 // This file decides how each node counts toward the quorum of a volume.
 
-// failsWithoutQuorum tells whether requests fail since too few nodes are there.
+// failsWithoutQuorum reports whether requests fail since too few nodes are there.
 func (c *Core) failsWithoutQuorum() bool {
 	return c.noQuorum && !c.cfg.Options.Quorum.Suspend && c.susp&SuspQuorum == 0
 }
@@ -66,9 +66,9 @@ func (c *Core) countQuorum() {
 	}
 }
 
-// noteCopiesWithQuorum remembers with how many good disks the volume has quorum. Under a record those stay
-// enough, so a disk that arrives and waits for its resync does not stop I/O by raising the minimum redundancy.
-// Without a record that minimum also protects against a loss of writes, and is always counted anew.
+// noteCopiesWithQuorum remembers with how many UpToDate disks the volume has quorum. Under a record that number stays
+// sufficient, so a disk that arrives and waits for its resync does not stop I/O by raising the minimum redundancy.
+// Without a record that minimum also protects against a loss of writes, and is always computed again.
 func (d *Device) noteCopiesWithQuorum() {
 	d.copiesWithQuorum = 0
 	if d.quorate && d.recorded() && d.c.cfg.Options.Quorum.Redundancy != 0 {
@@ -86,7 +86,7 @@ func (d *Device) noteNeededPeers() {
 		need := standing.NeedUntold
 		if leaver := p.conn.node(); d.c.role == state.Primary && d.c.countsVotes() && d.quorate && p.established() {
 			need = standing.Needed
-			// A client may borrow the quorum of a peer with a disk, but that peer may need the leaver too.
+			// A client may have its quorum from a peer with a disk, but that peer may need the leaving node too.
 			isBorrowed := func(v quorum.Vote) bool { return v == quorum.Quorate }
 			if d.quorateBy(slices.DeleteFunc(d.votes(^leaver, leaver), isBorrowed)) {
 				need = standing.Spared
@@ -122,8 +122,8 @@ func (d *Device) keepsQuorumInTie() bool {
 	return d.quorate && (knowsCurrentData || d.anyMember(isQuorateDisk))
 }
 
-// votes returns the votes of all nodes if only those of staying are connected. Those of excused have left
-// with Outdated disks.
+// votes returns the votes of all nodes, ours first, as if only the nodes in staying were connected and those in
+// excluded had left with Outdated disks.
 func (d *Device) votes(staying, excused nodes.Set) []quorum.Vote {
 	mine := cluster.OwnVote(d.disk, d.client)
 	all := []quorum.Vote{mine}
@@ -156,7 +156,7 @@ func (p *PeerDevice) leavesExcused() bool {
 	return p.established() && p.conn.session.IsEndAgreed() && p.conn.link.peerPledged && p.disk >= state.Inconsistent
 }
 
-// vote returns how the peer would count toward quorum. there says whether it is taken to be connected.
+// vote returns how the peer would count toward quorum. there says whether it is assumed to be connected.
 func (p *PeerDevice) vote(there, excused bool) quorum.Vote {
 	v := cluster.Voter{Barred: p.hasNoVote(), Client: p.client(), There: there, Disk: p.diskAsCopy(),
 		Newcomer: p.isNoVoter() && !p.mayHaveData(), Excused: excused, Quorumless: p.quorumless || p.isNoVoter()}
@@ -184,7 +184,8 @@ func (p *PeerDevice) isNoVoter() bool {
 	return d.recorded() && !d.record.rules.Newest().Voters.Has(int(p.conn.peer))
 }
 
-// excuseAbsentPeers takes all disks that are away for Outdated, as DRBD does for primary --force.
+// excludeAbsentPeers treats all absent disks as Outdated and excludes them from quorum, as DRBD does for primary
+// --force.
 func (d *Device) excuseAbsentPeers() {
 	for _, p := range d.peerDevices() {
 		if p != nil && !p.established() && !p.client() {
@@ -213,12 +214,12 @@ func (d *Device) noteQuorumless(reached nodes.Set) {
 	}
 }
 
-// client tells whether the peer is meant to have no disk.
+// client reports whether the peer is meant to have no disk.
 func (p *PeerDevice) client() bool {
 	return p.conf.Client && !(p.established() && p.disk > state.Diskless)
 }
 
-// unconfigured are the nodes that have a disk by our meta data, and no connection.
+// unconfigured returns the nodes that have a disk according to our meta data, but are not in our configuration.
 func (d *Device) unconfigured() (ids []int) {
 	if !d.store.IsOpen() {
 		return nil
@@ -231,25 +232,23 @@ func (d *Device) unconfigured() (ids []int) {
 	return ids
 }
 
-// This part excuses nodes from the count.
+// This part excludes nodes from the count of quorum. A node that has left in order with an Outdated disk is excluded,
+// so that the last node can go on alone. That is safe only while no excluded disk can be UpToDate, because the excluded
+// nodes may have quorum among themselves. Four rules of docs/internals/protocol.md ensure that: PersistOutdated,
+// EndExclusions, ClearBeforeConnect and StayOutdated.
 
-// A node that has left in order with an Outdated disk is excused: it drops out of the count of voters,
-// so that the last node can go on alone. That is safe only while no excused disk can be UpToDate,
-// because the excused nodes may have quorum among themselves. Rules 24a to 24d of docs/internals/protocol.md keep it so.
-
-// pledge is a yes that we have given in a transaction with a peer. We can't know whether the peer has
-// made the change unless the peer itself says so, so the pledge lasts until the peer aborts the
-// transaction or the connection ends.
+// preparedChange is a change to which we have voted yes in a two-phase commit with a peer. Only the peer can tell us
+// that it has not made the change. So we stay prepared until the peer aborts the transaction or the connection ends.
 type pledge struct {
 	id       twopc.ID
 	outdates bool // The connection is to end, and our disks are to be Outdated.
 	connects bool // The connection is to be made.
 }
 
-// pledgeOutdated stores that our disks are not UpToDate, and then votes yes on the disconnect from the
-// peer (rule 24a). The vote also waits for the peer to echo our standing. The peer then knows of any
-// disk that has gone before it could store the pledge, and does not excuse that disk. A disk that hangs
-// makes us vote no, well before the transaction would time out.
+// persistOutdated stores that our disks are not UpToDate, and then votes yes on the disconnect from the peer (rule
+// 24a). The vote also waits for the peer to echo our status report. The peer then knows of any disk that was lost
+// before it could store Outdated, and does not exclude that disk. If a disk hangs we vote no, well before the
+// transaction would time out.
 func (n *Connection) pledgeOutdated(id twopc.ID) {
 	c := n.c
 	n.link.pledge = pledge{id: id, outdates: true}
@@ -282,8 +281,9 @@ func (n *Connection) pledgeOutdated(id twopc.ID) {
 	})
 }
 
-// mistakesUsForOld is asked when the peer wants to leave us Outdated. It reports whether the peer is a Secondary, and
-// we have a good disk. A Secondary asks that only of disks that lack data, so it has gone by an old standing.
+// mistakesUsForOutdated is called when the peer wants a disconnect that outdates our disks. It reports whether the peer
+// is a Secondary, and we have a good disk. A Secondary demands that only of disks that lack data, so it has gone by an
+// old status report.
 //
 // We refuse, because our disk may be the only current one (promise 3). The peer then asks again without that demand.
 func (n *Connection) mistakesUsForOld() bool {
@@ -291,7 +291,7 @@ func (n *Connection) mistakesUsForOld() bool {
 	return n.role == state.Secondary && n.storesPledges() && n.anyPeerDevice(isGood)
 }
 
-// releasePledge ends a pledge when its transaction is known to have come to nothing.
+// abortPrepared forgets the prepared change when its transaction is known to have been aborted.
 func (n *Connection) releasePledge(id twopc.ID) {
 	if n.link.pledge.id != id {
 		return
@@ -303,12 +303,14 @@ func (n *Connection) releasePledge(id twopc.ID) {
 	n.c.markRulesDue()
 }
 
-// pledgedOutdated reports whether a peer may excuse us at any moment.
+// hasPreparedOutdate reports whether we have agreed to leave as Outdated, so that a peer may exclude us from quorum at
+// any moment.
 func (c *Core) pledgedOutdated() bool {
 	return slices.ContainsFunc(c.connections(), func(n *Connection) bool { return n != nil && n.link.pledge.outdates })
 }
 
-// keepPledge runs when the connection to the peer has ended, and assumes that the peer made the change.
+// assumePreparedCommitted runs when the connection to the peer has ended, and acts as if the peer had committed the
+// prepared change.
 func (p *PeerDevice) keepPledge() {
 	d, given := p.dev, p.conn.link.pledge
 	if given.connects {
@@ -316,16 +318,16 @@ func (p *PeerDevice) keepPledge() {
 	}
 	if given.outdates && d.c.countsVotes() {
 		d.place.excusedBy |= p.conn.node()
-		d.askForStandings() // The peer may have excused other disks just before ours: see staysExcused.
+		d.askForStandings() // The peer may have excluded other disks just before ours: see staysExcluded.
 	}
 	if given.outdates && d.disk > state.Outdated && d.c.role != state.Primary {
 		d.c.request("agreed to leave Outdated", func(s *resource.State) { d.of(s).Move(state.Outdated) })
 	}
 }
 
-// staysExcused reports whether our Outdated disk must stay so, whatever a Primary without a disk wants
-// of it (rule 24d). That Primary may have been replaced by the node that has excused us. A peer's disk counts as
-// UpToDate only if the peer has said so since we were excused, because that disk may have been excused too.
+// staysExcluded reports whether our disk must stay Outdated, even if a diskless Primary wants to use it (rule 24d).
+// That Primary may have been replaced by the node that has excluded us. A peer's disk counts as UpToDate only if the
+// peer has said so since our exclusion, because that disk may have been excluded too.
 func (d *Device) staysExcused() bool {
 	if d.disk != state.Outdated || d.place.excusedBy == 0 || d.seesAll() {
 		return false
@@ -346,7 +348,7 @@ func (n *Connection) anyPeerDevice(holds func(*PeerDevice) bool) (found bool) {
 	return found
 }
 
-// leftOutdated reports whether a peer whose connection has just ended is excused.
+// leftOutdated reports whether a peer whose connection has just ended is excluded from quorum.
 func (p *PeerDevice) leftOutdated(m *peerDeviceChange) bool {
 	c, n := p.dev.c, p.conn
 	return cluster.Departure{InOrder: n.session.IsEndAgreed(), Disk: m.was.Disk, Pledged: n.link.peerPledged,
@@ -355,9 +357,9 @@ func (p *PeerDevice) leftOutdated(m *peerDeviceChange) bool {
 	}.Excuses()
 }
 
-// reviewExcuses ends all excuses while a node is away that may have an UpToDate disk (rule 24b). If those
-// nodes are only known to lack quorum, the excused ones count like them from now on. Under a fencing
-// policy the handler answers for each node that is lost, so the excuses stay.
+// reviewExclusions ends all exclusions while a node is away that may have an UpToDate disk (rule 24b). If those absent
+// nodes are known to lack quorum, the formerly excluded ones count as lacking quorum too. Under a fencing policy the
+// handler fences each node that is lost, so the exclusions stay.
 func (d *Device) reviewExcuses() {
 	away, quorumless := false, true
 	for _, p := range d.peerDevices() {
@@ -388,8 +390,8 @@ func (p *PeerDevice) mayHaveData() bool {
 	return !p.client() && (p.conn.link.met || p.dev.hasMetDiskOf(int(p.conn.peer)))
 }
 
-// endExcusesInReach ends the excuses of nodes that the cluster reaches by way of others (rule 24b). Only
-// while we are the one Primary do such nodes stay Outdated, because they know that they miss our writes.
+// endExcusesInReach ends the exclusions of nodes that the cluster reaches by way of others (rule 24b). Only while we
+// are the one Primary do such nodes stay Outdated, because they know that they miss our writes.
 func (c *Core) endExcusesInReach(reached nodes.Set) {
 	if !c.countsVotes() || c.cluster.knownPrimaries == c.self() {
 		return
@@ -408,7 +410,7 @@ func (c *Core) endExcusesInReach(reached nodes.Set) {
 	}
 }
 
-// endExcuses makes the given nodes count again, and reports whether one of them was excused.
+// endExcuses makes the given nodes count again, and reports whether one of them was excluded.
 func (d *Device) endExcuses(set nodes.Set) (ended bool) {
 	for _, p := range d.peerDevices() {
 		if p != nil && p.excused && set&p.conn.node() != 0 {
@@ -427,7 +429,7 @@ func (d *Device) endExcuses(set nodes.Set) (ended bool) {
 	return ended
 }
 
-// excuseIsStored reports whether we would still excuse the peer after a crash (rule 24c).
+// exclusionIsStored reports whether our meta data would still exclude the peer after a crash (rule 24c).
 func (p *PeerDevice) excuseIsStored() bool {
 	d := p.dev
 	return (d.c.countsVotes() || p.conn.obeysPairRule()) && d.attached() && d.store.MayHaveExcused()&p.conn.node() != 0

@@ -74,7 +74,7 @@ func (q *recvEpochs) finish() {
 	}
 }
 
-// has tells whether a write of the epoch went to a volume.
+// has reports whether a write of the epoch went to a volume.
 func (e *recvEpoch) has(d *Device) bool { return e.touchedVols>>d.mark&1 != 0 }
 
 // failing reports whether a disk that the epoch wrote to is being detached. The epoch then waits for the
@@ -88,7 +88,7 @@ func (q *recvEpochs) failing(e *recvEpoch) bool {
 	return false
 }
 
-// touched tells whether an unfinished epoch wrote to a volume.
+// touched reports whether an unfinished epoch wrote to a volume.
 func (q *recvEpochs) touched(d *Device) bool {
 	for s := q.first; q.has(s); s++ {
 		if q.at(s).has(d) {

@@ -11,7 +11,7 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// steered is a source of numbers that a fuzzer steers: a byte for each.
+// steered is a source of random numbers that takes one byte of the fuzzer's input for each.
 type steered struct {
 	b []byte
 	n uint64
@@ -27,8 +27,7 @@ func (s *steered) Uint64() uint64 {
 	return v<<56 | s.n*0x9e3779b9<<8 | v // small numbers are made of the upper or of the lower bits
 }
 
-// stranger is a mischievous peer that a fuzzer steers, and what its victim may
-// not do whatever it says.
+// stranger is a hostile peer that the fuzzer controls, with the checks that its victim must pass.
 type stranger struct {
 	*mischief
 	src   *steered
@@ -92,7 +91,7 @@ func (s *stranger) live() {
 	}
 }
 
-// turn is one step, and a look at what came of it.
+// turn makes one step, and checks its effects.
 func (s *stranger) turn() {
 	d := s.d()
 	good, errors := s.c.Primary() && d.disk == state.UpToDate, d.errors
@@ -114,8 +113,8 @@ func (s *stranger) turn() {
 	}
 }
 
-// wanted tells whether the administrator asked for something that may end in an
-// Inconsistent disk, and may wait for the peer still.
+// wanted reports whether the administrator has asked for something that may end in an Inconsistent disk, and may still
+// wait for the peer.
 func (s *stranger) wanted() bool {
 	for id, kind := range s.kinds {
 		if kind == CmdInvalidate && (s.answers[id] == 0 || id == s.nextID) {
@@ -147,8 +146,7 @@ func (s *stranger) raw() {
 	s.packet(h.Stream, p)
 }
 
-// checkWrite: what is written is inside of the volume, and nothing else is being
-// written there.
+// checkWrite checks that a write lies within the volume, and overlaps no other write in flight.
 func (s *stranger) checkWrite(io *DiskIO) {
 	if io.Op == OpFlush {
 		return

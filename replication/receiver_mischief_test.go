@@ -11,8 +11,8 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// mischief is a peer that sends anything that the codec lets through, an
-// administrator who does anything, and disks that fail.
+// mischief plays a peer that sends anything that the codec accepts, an administrator who gives any command, and disks
+// that fail.
 type mischief struct {
 	*rig
 	rng   *rand.Rand
@@ -41,7 +41,7 @@ func (m *mischief) word() wire.StateWord {
 	return w.WithFlag(wire.StateAftrISP, m.n(8) == 0).WithFlag(wire.StateUserISP, m.n(8) == 0)
 }
 
-// answer is an answer to something that we sent.
+// answer makes the peer answer one of our packets.
 func (m *mischief) answer() (wire.Stream, wire.Packet) {
 	if len(m.sent) == 0 {
 		return wire.Control, wire.Packet{Code: wire.PPing}
@@ -80,7 +80,7 @@ func (m *mischief) answer() (wire.Stream, wire.Packet) {
 	return wire.Control, p
 }
 
-// own is something that the peer begins.
+// own makes the peer send a packet of its own.
 func (m *mischief) own() (wire.Stream, wire.Packet) {
 	p := wire.Packet{Sector: m.sector(), BlockID: m.rng.Uint64() >> 1, Seq: m.rng.Uint32() >> 20}
 	switch m.n(16) {
@@ -132,7 +132,7 @@ func (m *mischief) command() {
 	}
 }
 
-// ends lets some of what is kept back end.
+// ends completes some of the I/O that is held back.
 func (m *mischief) ends() {
 	if k := len(m.ios); k > 0 {
 		i := m.n(k)
@@ -207,7 +207,7 @@ func (m *mischief) submit() {
 	m.request(op, tag, from, bytes)
 }
 
-// link connects, or breaks.
+// link connects or breaks the connection.
 func (m *mischief) link() {
 	n := m.c.conns[0]
 	switch {
@@ -236,7 +236,7 @@ func (m *mischief) settle() {
 	}
 }
 
-// dump prints what a stuck core is about.
+// dump prints the state of a core that is stuck.
 func (m *mischief) dump() string {
 	c, s := m.c, m.c.DumpState()
 	s += fmt.Sprintf("role %v susp %d demoting %v frozen %d disk %v\n", c.role, c.susp, c.demoting, m.d().frozen, m.d().disk)
@@ -247,8 +247,7 @@ func (m *mischief) dump() string {
 	return s
 }
 
-// TestMischief: whatever the peer says, the core does not panic, answers
-// each request once, and rests.
+// Whatever the peer sends, the core does not panic, answers each request once, and becomes idle.
 func TestMischief(t *testing.T) {
 	for seed := range uint64(200) {
 		if !t.Run(fmt.Sprint(seed), func(t *testing.T) { runMischief(t, seed) }) {
@@ -286,7 +285,7 @@ func runMischief(t *testing.T, seed uint64) {
 	m.end()
 }
 
-// end lets everything end without the peer, and looks for what is left behind.
+// end completes everything without the peer, and checks that nothing has leaked.
 func (m *mischief) end() {
 	m.note("end")
 	m.failMeta = false

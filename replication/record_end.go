@@ -40,11 +40,11 @@ func (d *Device) endRecordIfDue() {
 		d.endRecord(endTexts[why])
 	}
 	if why.IsRepair() && !l.rules.InForce() {
-		d.askForStandings() // A peer may have a record of another lineage, which we have ignored so far.
+		d.askForStandings() // A peer may have a record of another incarnation, which we have ignored so far.
 	}
 }
 
-// recordSurroundings collects what rule 15 needs to know.
+// recordSurroundings collects the facts that decide whether the record ends.
 func (d *Device) recordSurroundings() record.Surroundings {
 	c := d.c
 	return record.Surroundings{
@@ -62,7 +62,7 @@ func (d *Device) recordSurroundings() record.Surroundings {
 	}
 }
 
-// endRecord has the cluster go by DRBD's rules until a Primary makes a new record.
+// endRecord ends the record. The cluster goes by DRBD's rules until the nodes make a new one.
 func (d *Device) endRecord(why string) { d.endRecordFor(state.CauseRecordEnded, why) }
 
 // endRecordByForce ends the record because an administrator insists on a promotion that it forbids.
@@ -81,8 +81,8 @@ func (d *Device) noteEndOfRecord(cause state.Cause, text string) {
 	d.c.markRulesDue()
 }
 
-// endRecordOfForgottenVoters ends a record that can never count again, because an administrator has declared too many
-// of its voters gone. A configured peer is not gone, even if our options give it no vote.
+// endRecordOfForgottenVoters ends a record that can never have a majority again, because an administrator has declared
+// too many of its voters gone. A configured peer is not gone, even if our options give it no vote.
 func (d *Device) endRecordOfForgottenVoters() {
 	facts := d.recordFacts()
 	if d.recorded() && !d.record.rules.CouldCount(facts.Mesh|facts.Disks, facts.Members) {
@@ -107,9 +107,9 @@ func (c *Core) endRecordsOfLostVotes() (ended bool) {
 	return ended
 }
 
-// endRecordOfEarlierVolume runs when an administrator gives a volume its first generation. If all disks are connected and
-// none was ever used, a record can only be left over from an earlier volume with this number. No repair ends that record
-// if some of its disks have left the cluster since.
+// endRecordOfEarlierVolume runs when an administrator gives a volume its first generation. If all disks are connected
+// and none was ever used, a record can only be left over from an earlier volume with this number, so it is ended.
+// Nothing else would end it if some of its disks have left the cluster since.
 //
 // Until then a Primary that finds such a record stands for election, and does not count as replaced. The run directory
 // passes that on to a new daemon once the volume knows the record. That daemon does not stand while it counts as
@@ -121,15 +121,16 @@ func (d *Device) endRecordOfEarlierVolume() {
 	}
 }
 
-// fencingGivesQuorum reports whether DRBD's count gives a node in use quorum while the fence-peer handler answers for
-// some peer. It does not check that the quorum depends on that peer.
+// fencingGivesQuorum reports whether we are in use and have quorum by DRBD's count, while some absent peer has been
+// fenced. It does not check that the quorum depends on that peer.
 func (d *Device) fencingGivesQuorum() bool {
 	fenced := func(p *PeerDevice) bool { return p != nil && p.excused && p.conn.isFenced }
 	return slices.ContainsFunc(d.peerDevices(), fenced) && d.c.inUse() && d.quorateAmong(^nodes.Set(0))
 }
 
-// disksDecide reports whether all disks are there to be compared. A node that only our peers have in their
-// configuration may have a disk too. We know of such nodes only under a record, from the reports of the peers.
+// disksDecide reports whether all disks are connected, so that comparing them shows which data are newest. A node that
+// only our peers have in their configuration may have a disk too. We know of such nodes only under a record, from the
+// peers' vote reports.
 func (d *Device) disksDecide() bool {
 	var unknown nodes.Set
 	if d.recorded() {

@@ -85,7 +85,7 @@ func (d *Device) explainRefusal(rv state.RV) string {
 	return ""
 }
 
-// explainOldDisks explains a refusal for want of a disk that is known to have every answered write.
+// explainOldDisks explains a promotion that was refused because no disk in reach is known to have every answered write.
 func (d *Device) explainOldDisks() string {
 	switch away := d.disksOutOfReach(); {
 	case away != 0:
@@ -105,7 +105,7 @@ func (d *Device) explainOldDisks() string {
 		"'primary --force' would go on with an older disk, and lose every write that this disk lacks.", d.vol)
 }
 
-// explainMinority explains a refusal for want of votes.
+// explainMinority explains a promotion that was refused because too few voters are connected.
 func (d *Device) explainMinority() string {
 	rules := &d.record.rules
 	voters := rules.Newest().Voters
@@ -147,7 +147,8 @@ func (c *Core) explainLackOfRoom() string {
 	return fmt.Sprintf("The Primaries are %s, and a record names two at most. Demote one of them.", c.namesOf(primaries)) + forcing
 }
 
-// nodeWithNewestDisk returns the node-id of the connected whole disk that has the latest generation and the best state.
+// nodeWithNewestDisk returns the node-id of the connected consistent disk that has the latest generation and the best
+// state.
 func (d *Device) nodeWithNewestDisk() uint8 {
 	node, disk, descent := d.c.cfg.NodeID, d.disk, &uuid9.Said{}
 	if disk >= state.Outdated {

@@ -7,7 +7,7 @@ import (
 
 // This file is about the nodes that have been removed from the configuration, and still have a vote.
 
-// FormerPeers are the nodes that have a disk by a volume's meta data, and no connection. They count as
+// FormerPeers are the nodes that have a disk according to a volume's meta data, but are not configured. They count as
 // missing until they are forgotten.
 type FormerPeers struct {
 	Nodes uint32 // Bit n stands for the node-id n.

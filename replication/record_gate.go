@@ -12,17 +12,17 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file is what the record allows a volume: promotions, quorum, reads, writes and new generations.
-// The record only ever adds conditions to those of DRBD. docs/internals/protocol.md has the rules.
+// This file enforces the record on a volume: it gates promotions, quorum, reads, writes and new generations. The record
+// only ever adds conditions to those of DRBD. docs/internals/protocol.md has the rules.
 
-// Promise says which guarantees a volume has.
+// Promise says which guarantees a volume has. status shows it under the key "promise".
 type Promise uint8
 
-// Promises.
+// These are the values of Promise.
 const (
 	PromiseNone   Promise = iota // No quorum is configured.
 	PromiseDRBD                  // Quorum is counted as DRBD counts it.
-	PromiseRecord                // The nodes keep a record.
+	PromiseRecord                // The nodes keep a record, which gives the guarantees of docs/internals/protocol.md.
 )
 
 // String returns the word that status shows.
@@ -55,8 +55,9 @@ func (d *Device) recordVerdict() recordVerdict {
 		breaksTie: d.reachesCurrentData(), tieWaits: d.c.role == state.Primary && d.c.now < d.record.tieWaitsUntil}
 }
 
-// stepsAside reports whether this node could not win a term, because it cannot store its own promise. It then says that
-// it has no quorum, so that nobody waits for it (rule 41). A Primary that has its term goes on with the votes of others.
+// stepsAside reports whether this node could not win a term, because it cannot store its vote. It then reports that it
+// has no quorum, so that nobody waits for it (rule 41). A Primary that has won its term goes on with the votes of
+// others.
 func (d *Device) stepsAside() bool {
 	l := &d.record
 	return !l.rules.Elected() && (l.rules.Broken() || l.rules.Storing() && d.c.now >= l.storingSince+voteStorePatience)
@@ -78,7 +79,8 @@ func (d *Device) lostVotes() nodes.Set {
 	return d.record.rules.Lost(d.memberSet())
 }
 
-// disksPatience is how long a Primary without quorum waits for the disks after it has reached a tie-breaker, in ns.
+// tieBreakerGracePeriod is how long a Primary without quorum waits for the disks after it has reached a tie-breaker, in
+// ns.
 const disksPatience = 5e9
 
 // awaitDisksBesideTieBreaker is called when a client has connected. When the network of a Primary comes back, its
@@ -135,7 +137,7 @@ func (d *Device) successor() uint64 {
 	return 0
 }
 
-// awaitsSuccessor reports whether a new generation has to wait until it is in a record that counts.
+// awaitsSuccessor reports whether a new generation has to wait until a committed record names it as Next (rule 5).
 func (d *Device) awaitsSuccessor() bool {
 	return d.recorded() && d.place.leads && d.mayGoOnAlone() && d.successor() == 0
 }
@@ -169,8 +171,8 @@ func (p *PeerDevice) finishInterruptedGeneration() {
 	d.storeGeneration(next)
 }
 
-// hasDataToServe reports whether a Primary may have shown its data to applications. Only the record of the Primary's
-// own term tells whether the data are current, because the record in its stored vote may be old.
+// hasDataToServe reports whether a Primary may have shown its data to applications. Only a record of the Primary's own
+// term reports whether the data are current, because the record in its stored vote may be old.
 func (d *Device) hasDataToServe() bool {
 	if !d.recorded() {
 		return d.place.leads && d.quorate
@@ -248,7 +250,8 @@ func (c *Core) renewLeases(cmd *Command) {
 	c.reply(cmd.ID, state.SSSuccess, "")
 }
 
-// pingMembers pings each peer that the volume replicates with but for the spared ones, so that a dead peer is detected soon.
+// pingMembers pings each peer that the volume replicates with, except those in spared, so that a dead peer is detected
+// soon.
 func (d *Device) pingMembers(spared nodes.Set) {
 	for p := range d.members() {
 		if spared&p.conn.node() == 0 {
@@ -264,7 +267,7 @@ func (c *Core) afterVotesAreStored(then func()) {
 }
 
 // spareVoters returns the voters that the next records are to drop: those that have been forgotten, and those that a
-// Primary must be able to do without.
+// Primary must be able to do without (rule 25).
 func (d *Device) spareVoters(f *record.Facts) nodes.Set {
 	voters := d.record.rules.Newest().Voters
 	forgotten := voters&^(f.Disks|f.TieBreakers) | d.dismissedVoters(f)
@@ -367,7 +370,7 @@ func (c *Core) elect(then func()) {
 	})
 }
 
-// judgeElection returns whether the records allow a promotion. A forced promotion ends each record that would refuse
+// checkElection returns whether the records allow a promotion. A forced promotion ends each record that would refuse
 // it.
 func (c *Core) judgeElection(m *promotion) state.RV {
 	for _, d := range c.vols {

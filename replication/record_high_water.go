@@ -10,49 +10,51 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file keeps on stable storage how far each vote and each disk has got, so that a restored snapshot is found out
-// even after all nodes have lost power (rules 35 and 42 of docs/internals/protocol.md). It also has both advance while
-// the volume is written. No request and no record waits for any of this, and a store that fails costs no quorum.
+// This file stores the high-water marks of all votes and disks, so that a restored snapshot is detected even after all
+// nodes have lost power (rules 35 and 42). It also advances the vote's counter and the disk's AL sequence number
+// periodically while the volume is written, which is called a tick. No request and no record waits for any of this, and
+// a store that fails costs no quorum.
 
 // These times are in nanoseconds.
 const (
-	// tickInterval is the time between two ticks. A tick counts up the node's vote and the tally of its disk.
+	// tickInterval is the time between two ticks.
 	tickInterval = 10e9
 
-	// tickGrid lets the busy volumes of a node tick together, so that they wake their peers once, and share the flush of
+	// tickGrid aligns the ticks of a node's busy volumes, so that they wake their peers once, and share the flush of
 	// the file system. A tick is early by less than this.
 	tickGrid = 1e9
 
-	// firstTickAfter is how long a tick follows its cause at least. That keeps it out of the way of a fail-over, and
-	// lets one tick cover a burst of writes.
+	// firstTickAfter is the minimum delay between a tick and its cause. That keeps the tick out of the way of a
+	// failover, and lets one tick cover a burst of writes.
 	firstTickAfter = 1e9
 
-	// gatherTime is how long news waits before it is stored. The nodes tick together, so one store has all their news.
+	// gatherTime is how long a peer's new mark waits before it is stored. The nodes tick together, so one store has the
+	// marks of all.
 	gatherTime = 500e6
 )
 
-// storedSightings is what a volume keeps in its file of sightings.
+// storedHighWaterMarks is the contents of a volume's file of high-water marks.
 type storedSightings struct {
 	counters record.Counters
 	disks    diskSightings
 }
 
-// diskSightings has the last known tally of each node's disk, by node-id. Our own disk is among them.
+// diskHighWaterMarks has the high-water mark of each node's disk, by node-id. Our own disk is among them.
 type diskSightings [md.MaxNodes]sighting
 
-// sightingKeeper times a volume's ticks, and the stores of its file of sightings.
+// highWaterState schedules a volume's ticks, and the stores of its file of high-water marks.
 type sightingKeeper struct {
-	isActive bool          // The volume has a file of sightings, or has met a peer that keeps one. Otherwise it neither ticks nor stores.
-	disks    diskSightings // The record's rules have the counters.
+	isActive bool          // The volume has such a file, or has met a peer that keeps one. Otherwise it neither ticks nor stores.
+	disks    diskSightings // The marks of the votes are in record.Node.
 
 	written   uint64 // Device.written at the last tick.
-	ticks     uint32 // How many ticks have followed writes. Reports tell it, so nodes without a disk tick too.
+	ticks     uint32 // How many ticks have followed writes. Vote reports carry it, so nodes without a disk tick too.
 	tickAt    int64  // When the next tick is due, or 0.
 	mayTickAt int64
 	hadWriter bool // A Primary was there when the next tick became due, or since.
 
 	storeAt    int64 // When the next store is due, or 0.
-	mayStoreAt int64 // Tallies grow many times a second. They alone cause no store before this time.
+	mayStoreAt int64 // AL sequence numbers grow many times a second. They alone cause no store before this time.
 	countsUp   bool  // The next store has a higher counter of our vote.
 	isStoring  bool
 	storing    record.OwnCounter
@@ -60,7 +62,7 @@ type sightingKeeper struct {
 	ownDisk ownDiskVerdict
 }
 
-// recallSightings gives a new volume the file that the shell has found for it.
+// loadHighWaterMarks gives a new volume the contents of the file that the shell has read for it.
 func (d *Device) recallSightings(file []byte) {
 	var s storedSightings
 	if err := s.decode(file); err != nil {
@@ -115,7 +117,7 @@ func (d *Device) hasWriter() bool {
 	return false
 }
 
-// tickSoon has a tick follow after the given time, or when tickInterval allows it.
+// tickSoon schedules a tick after the given delay, or as soon as tickInterval allows it.
 func (d *Device) tickSoon(after int64) {
 	if k := &d.seen; k.isActive && k.tickAt == 0 {
 		k.tickAt = max(d.c.now+after, k.mayTickAt)
@@ -123,8 +125,8 @@ func (d *Device) tickSoon(after int64) {
 	}
 }
 
-// followTick has a tick follow that of a peer. A node that only votes has no transaction to store, and first waits for the
-// peers' counters, so that one store has them and its own.
+// followTick schedules a tick because a peer has ticked. A node that only votes has no transaction to store, and first
+// waits for the peers' counters, so that one store has them and its own.
 func (d *Device) followTick() {
 	if d.c.cfg.OnlyVotes {
 		d.tickSoon(gatherTime / 2)
@@ -133,8 +135,9 @@ func (d *Device) followTick() {
 	}
 }
 
-// tick counts up our vote, and the tally of a disk that has been written. Most writes need no transaction of the
-// activity log, and those to the Secondary of a pair never do.
+// tick increments the counter of our vote, and the AL sequence number of a disk that has been written. That number
+// would otherwise stand still, because most writes need no transaction of the activity log, and those to the Secondary
+// of a pair never do.
 func (d *Device) tick() {
 	k, now := &d.seen, d.c.now
 	k.tickAt, k.mayTickAt, k.mayStoreAt, k.hadWriter = 0, now-now%tickGrid+tickInterval, 0, false
@@ -155,7 +158,7 @@ func (d *Device) tick() {
 	}
 }
 
-// noteSighting has the tally of a node's disk stored. A node that is meant to have no disk stores none, because it
+// noteHighWaterMark has the mark of a node's disk stored. A node that is meant to have no disk stores none, because it
 // could not tell when an administrator has rolled back all disks.
 func (d *Device) noteSighting(node uint8, s sighting) {
 	if k := &d.seen; k.isActive && !d.client && s.Disk != 0 && s != k.disks[node] {
@@ -185,8 +188,8 @@ func (d *Device) storeSightings() {
 	d.c.out.Votes = append(d.c.out.Votes, StoreVote{Vol: int(d.vol), Of: OfSightings, Data: s.encode()})
 }
 
-// sightingsStored takes the shell's answer. A store that has failed is not repeated, so that an idle volume stays idle.
-// The next one has everything.
+// highWaterMarksStored handles the shell's answer to a store. A store that has failed is not repeated, so that an idle
+// volume stays idle. The next store has everything.
 func (d *Device) sightingsStored(ok bool) {
 	if k := &d.seen; k.isStoring {
 		k.isStoring = false
@@ -200,7 +203,7 @@ func (d *Device) sightingsStored(ok bool) {
 func (d *Device) hasSightingsToStore() bool { return d.seen.isStoring || d.seen.storeAt != 0 }
 
 // The file has the counter of our own vote, and then an entry for each node of which anything is known. An entry has
-// the node-id, the counter of that node's vote, and the sighting of its disk. All numbers are big-endian.
+// the node-id, the counter of that node's vote, and the high-water mark of its disk. All numbers are big-endian.
 const (
 	ownCounterSize    = 48
 	sightingEntrySize = 1 + 12 + sightingSize

@@ -5,20 +5,22 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file keeps a Secondary from answering a read with old data (rule 38).
+// This file keeps a Secondary from answering a read with stale data (rule 38). It works like Raft's ReadIndex.
 //
 // A write that our data lack is answered only in a generation that a majority of the voters has stored (rule 6). So a
-// read waits until a majority has answered a question that was asked after the read had arrived. A peer's report on the
-// record precedes its answer, and makes our data Outdated if they are old. No voter binds itself by its answer, so no
-// promotion is delayed. All reads that arrive while one question is under way share the next one.
+// read waits for a round of status reports from a majority, which must begin after the read has arrived. A peer's vote
+// report precedes its status report, and makes our data Outdated if they are old. No voter grants a lease by its
+// answer, so no promotion is delayed. All reads that arrive while one round is under way share the next one.
 
-// inquiry counts the questions of a Secondary's readers. Request.question is the one that a read waits for.
+// readConfirmation counts the rounds that were begun and completed for a Secondary's reads. Request.readRound is the
+// round that a read waits for.
 type inquiry struct {
 	asked, answered uint64
-	peers           nodes.Set // The peers that were asked the last question.
+	peers           nodes.Set // The peers that were asked in the last round.
 }
 
-// confirmRead asks the voters on behalf of a read on a Secondary if that is due, and reports whether the read may start.
+// confirmRead reports whether a read on a Secondary may start. It begins the round that the read needs, if none is
+// under way.
 func (d *Device) confirmRead(r *Request) bool {
 	if !d.recorded() {
 		return true
@@ -41,8 +43,8 @@ func (d *Device) askForReaders() {
 	d.askMembers()
 }
 
-// collectAnswersForReaders ends the question that is under way when a majority has answered it. A peer that has joined
-// since may have reported before the reads arrived, so the question is then asked again.
+// collectAnswersForReaders completes the running round when a majority has answered. A peer that has joined since may
+// have reported before the reads arrived, so the round is then repeated.
 func (d *Device) collectAnswersForReaders() {
 	q := &d.record.inquiry
 	if q.answered == q.asked {

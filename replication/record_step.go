@@ -13,8 +13,9 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file runs the rules of package record for a volume. It gives them the facts, and carries their
-// reports to the peers and their votes to the shell. record_gate.go has what the rules allow and forbid.
+// This file runs the rules of package record for a volume. The record is the small value, agreed on by Paxos, that
+// names the volume's Primary and its current generation. This file gives the rules their facts, sends their vote
+// reports to the peers, and has the shell store the vote. record_gate.go enforces what the rules allow.
 
 // recordState is the state that a volume keeps in order to agree on its record with the other nodes.
 type recordState struct {
@@ -32,16 +33,16 @@ type recordState struct {
 
 	asksWitness bool // The result of needsWitnessForLease when the rules last ran.
 
-	traced         Promise // The promise that the log has last named.
+	traced         Promise // The Promise that the log has last named.
 	tracedLostVote bool    // The log has said that our vote is lost.
 
 	storingSince  int64 // When the last write of our vote began.
 	tieWaitsUntil int64 // Until then a tie-breaker gives this Primary no quorum back: see awaitDisksBesideTieBreaker.
 	blocksUntil   int64 // Until then we may hold up the other Primary: see leaveBlockedPartner.
-	owedSince     int64 // Since then a peer has owed the writes of the other Primary: see dropPeersOwingWrites.
+	owedSince     int64 // Since then a peer has had unfinished writes of the other Primary: see dropPeersOwingWrites.
 }
 
-// reports is what two nodes have reported of a volume on their present connection.
+// voteReports is the state of the P_VOTE exchange about a volume on the present connection.
 type reports struct {
 	sent     record.Report
 	sends    bool   // We have sent a report on the data stream, so later reports may use the control stream.
@@ -105,7 +106,7 @@ func (d *Device) recordObstacle() string {
 	return ""
 }
 
-// takesPart reports whether the volume has anything to do with records. A volume whose removal has been answered
+// takesPart reports whether the volume takes part in the record's protocol. A volume whose removal has been answered
 // stores no more votes, because the shell may have read the last one for the next volume with that number.
 func (d *Device) takesPart() bool {
 	return !d.removed && d.c.cfg.KeepsVotes && (d.c.wantsRecord() || d.record.rules.HasNews())
@@ -130,7 +131,7 @@ func (d *Device) configuredNodes() nodes.Set {
 	return set
 }
 
-// configuredDisks returns those of them that are meant to have a disk.
+// configuredDisks returns the configured nodes that are meant to have a disk.
 func (d *Device) configuredDisks() nodes.Set {
 	set := d.c.self().If(!d.client)
 	for _, p := range d.peerDevices() {
@@ -339,9 +340,9 @@ func (c *Core) voteStored(cmd *Command) {
 	c.reply(cmd.ID, state.SSSuccess, "")
 }
 
-// sendReport sends our report on the record in a P_VOTE. A report goes on the data stream before each P_STATE, so
-// that a peer knows of the record before it acts on the state. Other changes go on the control stream, where they
-// do not wait behind writes.
+// sendVoteReport sends our vote report in a P_VOTE. A report goes on the data stream before each P_STATE, so that a
+// peer knows of the record before it acts on the state. Other changes go on the control stream, where they do not wait
+// behind writes.
 func (p *PeerDevice) sendReport(stream wire.Stream) {
 	d, r := p.dev, &p.exchange().reports
 	if !d.takesPart() || !p.conn.keepsRecords() || stream == wire.Control && !r.sends {
@@ -360,8 +361,9 @@ func (p *PeerDevice) sendReport(stream wire.Stream) {
 	p.sendOn(stream, wire.PVote).Packet.Bytes = report.Encode(d.c.reports)
 }
 
-// isWorthTelling reports whether a report differs from the last one on this connection. The link of a witness is spared
-// the echo of a counter: the peer has told that counter on this very connection, so it cannot be behind it.
+// voteReportHasChanged reports whether a vote report differs from the last one on this connection. On the link of a
+// witness the echo of a counter is no change: the peer has sent that counter on this very connection, so it cannot be
+// behind it.
 func (p *PeerDevice) isWorthTelling(report record.Report) bool {
 	sent := &p.exchange().reports.sent
 	if p.conn.onlyCarriesVotes() {
@@ -370,7 +372,7 @@ func (p *PeerDevice) isWorthTelling(report record.Report) bool {
 	return report != *sent
 }
 
-// tellRecord sends our report on the record to each connected peer that does not have its latest version.
+// sendVoteReports sends our vote report to each connected peer that does not have its latest version.
 func (d *Device) tellRecord() {
 	for _, p := range d.peerDevices() {
 		switch {
@@ -404,7 +406,7 @@ func (c *Core) onVote(n *Connection, p *PeerDevice, ev *Event) error {
 	return nil
 }
 
-// hearReport gives a peer's report to the rules.
+// hearVoteReport passes a peer's vote report to the rules.
 func (p *PeerDevice) hearReport(report *record.Report) {
 	d, n, r := p.dev, p.conn, &p.exchange().reports
 	seen := d.record.rules.Seen(int(n.peer))

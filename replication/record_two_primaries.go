@@ -11,8 +11,8 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file is allow-two-primaries under a record (rules 29 to 33 in docs/internals/protocol.md). The option alone
-// allows nothing then: two Primaries meet only if the record names both.
+// This file implements allow-two-primaries under a record (rules 29, 30, 31, 32 and 33). The option alone allows
+// nothing then: two Primaries meet only if the record names both. Each is called the other's partner.
 
 // hasRecord reports whether some volume goes by a record.
 func (c *Core) hasRecord() bool { return slices.ContainsFunc(c.vols, (*Device).recorded) }
@@ -33,7 +33,8 @@ func (c *Core) recordsName(primaries nodes.Set) bool {
 	return every(c.vols, func(d *Device) bool { return !d.recorded() || primaries&^d.record.rules.Newest().Primaries() == 0 })
 }
 
-// recordsAdmitUsBeside reports whether others is one node, which each record has as a Primary that goes on.
+// recordsAdmitUsBeside reports whether others is a single node, which each record names as a Primary that intends to
+// stay Primary.
 func (c *Core) recordsAdmitUsBeside(others nodes.Set) bool {
 	isOne := bits.OnesCount64(uint64(others)) == 1
 	return every(c.vols, func(d *Device) bool { return !d.recorded() || isOne && d.record.rules.Hosts() == others })
@@ -108,7 +109,7 @@ func (d *Device) leaveBlockedPartner() {
 
 // recordAllowsWrite reports whether the Primary may begin a write now.
 func (d *Device) recordAllowsWrite() bool {
-	receivers := d.memberSet() &^ d.c.witnesses() // A witness acknowledges no write, so none waits for its loyalty (rule 8).
+	receivers := d.memberSet() &^ d.c.witnesses() // A witness acknowledges no write, so no write waits for it (rule 8).
 	return !d.anyMember((*PeerDevice).owesPartnersWrites) && d.record.rules.MayWrite(plainGen(d.lineage.Exposed()), receivers)
 }
 
@@ -224,7 +225,7 @@ func (c *Core) makeRoomForSecondPrimary(m *promotion) (waits bool) {
 		return false
 	}
 	m.joins, m.waited = true, false
-	// A Primary may have died unnoticed. The promotion is then a fail-over, and needs the record most.
+	// A Primary may have died unnoticed. The promotion is then a failover, and needs the record most.
 	c.afterRoundTrips(func() {
 		if c.primaryToJoin() != primary || c.noQuorum || c.recordsHaveRoom() {
 			c.tryPromotion(m)

@@ -2,8 +2,8 @@ package replication
 
 import "github.com/urbd/urbd/transport/wire"
 
-// withdrawWish tells a peer that our options no longer allow a record, if our last report said that they do. A volume
-// that never had a record sends no more reports then, so the peer would go on believing that we want one.
+// withdrawRecordSupport tells a peer that our options no longer allow a record, if our last vote report said that they
+// do. A volume that never had a record sends no more reports then, so the peer would go on believing that we want one.
 func (p *PeerDevice) withdrawWish() {
 	if p.talk == nil || p.dev.removed || p.talk.reports.sent.Mesh == 0 {
 		return

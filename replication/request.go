@@ -29,7 +29,7 @@ type Request struct {
 	active      bool // Its range is in dev.active, under the handle iv.
 	hold        bool // Its completion waits for the superblock or for a new generation.
 	peerHasIt   bool // A peer with an UpToDate disk has done the request. A resync target does not count.
-	ahead       bool // Our disk has the write, but a peer has refused it, so it must be tried again.
+	ahead       bool // Our disk has the write, but another Primary has refused it, so it must be retried.
 	mustFail    bool // The request was retried without quorum, so no generation or record covers it.
 	alone       bool // We went on without the peers that it was sent to, or without the cache that held it.
 	failed      bool // This is a read that the local disk could not serve.
@@ -38,9 +38,9 @@ type Request struct {
 	lacked      bool // A peer that has since been removed did not get the write.
 	wasRefused  bool // A peer has refused the write in favour of its own.
 	inTurn      bool // This is a large range that counts in the present turn; see request_range.go.
-	isAdmitted  bool // The shell has answered a knock while this read waited.
+	isAdmitted  bool // The shell has answered an AccessQuery while this read waited.
 	tries       uint8
-	mendWaits   uint8  // How often this read has waited for a mend.
+	mendWaits   uint8  // How often this read has waited for a repair.
 	refusedBy   uint32 // A bit for each node-id that could not serve this read.
 
 	local rq
@@ -53,7 +53,7 @@ type Request struct {
 	dagtag uint64
 	ticket actlog.Ticket
 	start  int64
-	// question is the question to the voters that a read on a Secondary waits for, or 0; see record_read.go.
+	// readRound is the round of confirmations that a read on a Secondary waits for, or 0; see record_read.go.
 	question uint64
 	// winnerComesIn is the session with a peer that has refused this write in favour of its own. It is nil unless that
 	// winning write has yet to arrive.
@@ -63,7 +63,7 @@ type Request struct {
 	folded        *folded // Earlier writes that this request stands for, or nil; see request_log_fold.go.
 
 	prev, next int32 // The neighbours in the transfer log.
-	link       int32 // The next request in door or alWait. A request is in only one of them.
+	link       int32 // The next request in Device.admission or alWait. A request is in only one of them.
 	iv         int32
 }
 
@@ -88,8 +88,7 @@ type requestPool struct {
 	spare []*folded
 }
 
-// requestsKept is how many requests that were completed may wait for their
-// barrier acks before new writes wait at the door.
+// requestsKept is how many completed requests may wait for their barrier acks before new writes are no longer admitted.
 const requestsKept = 4096
 
 const requestSlab = 256

@@ -10,7 +10,7 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file is the door of a volume: the queue in which new requests wait, and the rules for when they may
+// This file is the admission control of a volume: the queue in which new requests wait, and the rules for when they may
 // start.
 
 // onRequest handles a new request from ublk. Mirrors __drbd_make_request.

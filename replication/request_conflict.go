@@ -86,9 +86,9 @@ func (p *PeerDevice) endSeqWait() {
 	p.seqWait = p.seqWait[:0]
 }
 
-// admitPeerWrite starts a write of the peer, unless it conflicts with one of ours. In that case the decision
-// waits until our write has ended on our disk. By then our write may have gone back to the door, and no
-// conflict is left. Mirrors handle_write_conflicts.
+// admitPeerWrite starts a write of the peer, unless it conflicts with one of ours. In that case the decision waits
+// until our write has ended on our disk. By then our write may have gone back to the admission queue, and no conflict
+// is left. Mirrors handle_write_conflicts.
 func (c *Core) admitPeerWrite(r *peerReq) {
 	if r.p.conn.decides() {
 		if found, _ := r.conflict(); found {
@@ -247,9 +247,9 @@ func (d *Device) hasUnrepeatedWrite(from, end unit.Sector) (found bool) {
 	return found
 }
 
-// mustEndFirst reports whether a write that lost a conflict passes the door although a hand-over or
-// a demotion has closed it. Our disk has the write and the peer's has not. Only the activity log
-// covers that difference, and the log does not count any more when the command has ended.
+// mustEndFirst reports whether a write that lost a conflict is admitted although a hand-over or a demotion holds all
+// other requests. Our disk has the write and the peer's has not. Only the activity log covers that difference, and the
+// log does not count any more when the command has ended.
 func (r *Request) mustEndFirst() bool {
 	c := r.dev.c
 	return r.ahead && c.demoting && !c.suspended()

@@ -8,7 +8,7 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// dual is one of two Primaries; resolve: it decides conflicts.
+// dual returns one of two Primaries. If resolve is true, it decides conflicts.
 func dual(t *testing.T, resolve bool) *rig {
 	r := newRig(t)
 	r.net.TwoPrimaries = true
@@ -64,8 +64,7 @@ func TestDecider(t *testing.T) {
 	}
 }
 
-// A write that came before an ack that was sent before it waits for the ack: the
-// peer made it after it had ours.
+// A peer's write that has overtaken an earlier ack waits for that ack, because the peer made it after it had our write.
 func TestDeciderWaitsForAcks(t *testing.T) {
 	r := dual(t, true)
 	k := r.ours(0, 8, 4096)
@@ -100,8 +99,8 @@ func TestDeciderWaitsForAcksAfterAStateChange(t *testing.T) {
 	}
 }
 
-// One that was acknowledged but is not on our own disk yet is no conflict: the
-// newer one waits for it.
+// A write of ours that the peer has acknowledged is no conflict, even if it is not on our own disk yet. The peer's
+// newer write waits for it.
 func TestDeciderHasItAnswered(t *testing.T) {
 	r := dual(t, true)
 	r.holdDisk = func(io DiskIO) bool { return io.Op == OpWrite }
@@ -131,8 +130,7 @@ func TestLoser(t *testing.T) {
 	}
 }
 
-// A write that has to be made again comes after the winner's, as a new one; the
-// old one counts in its epoch.
+// A write that is retried comes after the winner's, as a new request. The old request counts in its epoch.
 func TestLoserTriesAgain(t *testing.T) {
 	r := dual(t, false)
 	k := r.ours(0, 8, 8192)
@@ -174,7 +172,7 @@ func TestConflictTimeout(t *testing.T) {
 	}
 }
 
-// A decider without a disk refuses in turn, and waits for nothing afterwards.
+// A diskless decider refuses the peer's writes in their order, and waits for nothing afterwards.
 func TestDeciderWithoutDisk(t *testing.T) {
 	r := dual(t, true)
 	r.command(Command{Kind: CmdDetach, Force: true})
@@ -190,8 +188,8 @@ func TestDeciderWithoutDisk(t *testing.T) {
 	}
 }
 
-// The peer's write is answered when ours is on our disk: until then older data could be
-// read here. One that has to be stable is tried again, since ours may not be.
+// The peer's write is answered when ours is on our disk, because older data could be read here until then. A write with
+// FUA is retried, because ours may not be stable.
 func TestDeciderEndsItsOwnFirst(t *testing.T) {
 	for flags, want := range map[uint32]wire.Code{0: wire.PSuperseded, wire.DPFUA: wire.PRetryWrite} {
 		r := dual(t, true)
@@ -221,8 +219,7 @@ func TestDeciderBesideDiskless(t *testing.T) {
 	}
 }
 
-// What has to be tried again waits for the write that it lost against, which may be slower
-// than the answer.
+// A retry waits for the write that it lost against, which may arrive later than the refusal.
 func TestLoserAwaitsWinner(t *testing.T) {
 	for diskless, want := range map[bool]wire.Code{false: wire.PWriteAck, true: wire.PNegAck} {
 		r := dual(t, false)
@@ -244,8 +241,7 @@ func TestLoserAwaitsWinner(t *testing.T) {
 	}
 }
 
-// A winner's write that our failed disk has refused is not waited for when the answer to ours
-// comes after that.
+// A retry does not wait for a winning write that our failed disk has refused earlier.
 func TestLoserHasRefusedWinner(t *testing.T) {
 	r := dual(t, false)
 	k := r.ours(0, 8, 8192)
@@ -260,8 +256,8 @@ func TestLoserHasRefusedWinner(t *testing.T) {
 	}
 }
 
-// If the connection breaks while the winner's write waits for ours, ours is answered and the
-// other is not done: it would replace the newer one.
+// If the connection breaks while the winner's write waits for ours, ours is answered and the other is dropped, because
+// it would overwrite the newer data.
 func TestLoserLosesWinner(t *testing.T) {
 	r := dual(t, false)
 	r.ours(0, 8, 4096)
@@ -275,8 +271,7 @@ func TestLoserLosesWinner(t *testing.T) {
 	}
 }
 
-// A verify does not count as a difference what our disk has of a write that is to be tried
-// again.
+// A verify does not report a difference for a write that our disk has and that waits for its retry.
 func TestVerifyBesideConflict(t *testing.T) {
 	r := newRig(t)
 	r.net.TwoPrimaries, r.net.VerifyAlg = true, "crc32c"

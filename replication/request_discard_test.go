@@ -6,7 +6,7 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// Discards, ours and a peer's, leave zeroes; discard-zeroes-if-aligned says by what.
+// Our discards and a peer's leave zeroes. discard-zeroes-if-aligned chooses the operation.
 func TestDiscard(t *testing.T) {
 	for _, c := range []struct {
 		trust bool
@@ -37,7 +37,7 @@ func TestDiscard(t *testing.T) {
 	}
 }
 
-// A disk that neither discards nor takes zeroes instead has failed to do a write.
+// If a disk can neither discard nor write zeroes instead, that counts as a failed write.
 func TestDiscard_Fails(t *testing.T) {
 	const notSupported = 95
 	r := newRig(t)

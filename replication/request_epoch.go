@@ -70,9 +70,8 @@ func swap32(v uint32) uint32 {
 // the peer is later in reporting as stable a write that was answered long before. Until then the request
 // stays in the transfer log, and its extents stay in the activity log.
 
-// epochRest is the longest delay of a barrier or its ack, in ns. flushRest is the shorter limit after a
-// flush: what is stable here should soon be stable on the peer too, also if its disk has a cache and ours has
-// none.
+// barrierDelay is the longest delay of a barrier or its ack, in ns. flushBarrierDelay is the shorter limit after a
+// flush: what is stable here should soon be stable on the peer too, even if its disk has a cache and ours has none.
 const (
 	epochRest = 2e6
 	flushRest = 5e5

@@ -19,7 +19,7 @@ func written(t *testing.T, volatile bool) *rig {
 	return r
 }
 
-// The next write takes along the barrier of the one before, in front of it.
+// A barrier is delayed until the next write, and is sent just before it.
 func TestBarrierRests(t *testing.T) {
 	r := written(t, false)
 	if r.count(wire.PBarrier) != 0 || r.c.NextTimer() != r.now+epochRest {
@@ -32,7 +32,7 @@ func TestBarrierRests(t *testing.T) {
 	}
 }
 
-// A barrier does not rest for long, and not at all where somebody waits for it.
+// A barrier is not delayed for long, and not at all if something waits for it.
 func TestBarrierGoes(t *testing.T) {
 	for name, then := range map[string]func(*rig){
 		"after a while": func(r *rig) { r.now += epochRest; r.step(Event{Kind: EvTick}) },
@@ -62,8 +62,8 @@ func TestBarrierGoes(t *testing.T) {
 	}
 }
 
-// rested is a Secondary that has a write, done unless held, whose barrier came
-// together with the next one.
+// drained returns a Secondary that has got a write, and then its barrier together with the next write. The first write
+// is done unless held is true.
 func rested(t *testing.T, proto Protocol, hold bool) *rig {
 	r := newRig(t)
 	r.net.Protocol = proto
@@ -93,8 +93,8 @@ func TestBarrierAckRests(t *testing.T) {
 	}
 }
 
-// A barrier ack does not rest for long, not where no write is under way, and not
-// where one has to wait for the end of the epoch.
+// A barrier ack is not delayed for long. It is not delayed at all if no write is in progress, or if a write waits for
+// the end of the epoch.
 func TestBarrierAckGoes(t *testing.T) {
 	r := rested(t, ProtocolC, true)
 	r.now += epochRest

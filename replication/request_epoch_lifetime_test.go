@@ -8,7 +8,7 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// barriers counts those that were sent.
+// barriers counts the barriers that were sent.
 func (r *rig) barriers() (n int) {
 	for r.find(wire.PBarrier, n) != nil {
 		n++
@@ -33,7 +33,7 @@ func flushingPair(t *testing.T, p Protocol) *rig {
 	return r
 }
 
-// A Secondary flushes its disk for each epoch: answered writes alone don't end one.
+// Answered writes alone end no epoch, because each epoch costs the Secondary a flush.
 func TestEpochLastsUntilFlush(t *testing.T) {
 	r := flushingPair(t, ProtocolC)
 	for tag := range uint16(5) {
@@ -59,7 +59,7 @@ func TestEpochLastsUntilFlush(t *testing.T) {
 	}
 }
 
-// What a peer has not reported stable stays in the transfer log: that may not grow for ever.
+// An epoch ends by itself, because its writes stay in the transfer log until then.
 func TestEpochEndsByItself(t *testing.T) {
 	r := flushingPair(t, ProtocolC)
 	r.written(0)
@@ -83,8 +83,8 @@ func TestFlushWithLostPeer(t *testing.T) {
 	}
 }
 
-// Under A and B a write is answered before the peer has it on its disk: only the end of an
-// epoch keeps it in front of those that come after the answer.
+// Under protocols A and B a write is answered before the peer has it on its disk. Only the end of an epoch orders it
+// before the writes that follow the answer.
 func TestEpochPerAnswer(t *testing.T) {
 	for _, p := range []Protocol{ProtocolA, ProtocolB} {
 		r := flushingPair(t, p)

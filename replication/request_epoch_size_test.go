@@ -35,8 +35,7 @@ func (r *rig) diskless() {
 	r.promote()
 }
 
-// A write that the peer could not do, and that waits for data now, is still one
-// of its epoch there.
+// A write that the peer has refused, and that now waits for data, still counts in its epoch on the peer.
 func TestNegAckedWriteCountsInItsEpoch(t *testing.T) {
 	r := newRig(t)
 	r.diskless()
@@ -62,7 +61,7 @@ func TestNegAckedWriteCountsInItsEpoch(t *testing.T) {
 	}
 }
 
-// The same where the connection breaks before the barrier ack.
+// That also holds if the connection breaks before the barrier ack.
 func TestNegAckedWriteAndLostConnection(t *testing.T) {
 	r := newRig(t)
 	r.diskless()
@@ -98,8 +97,7 @@ func TestSupersededWriteCountsInItsEpoch(t *testing.T) {
 	}
 }
 
-// The superblock with a new generation can't be written: what waits for it is no
-// success, nobody has it.
+// If the superblock with a new generation cannot be written, a write that waits for it fails, because no node has it.
 func TestFailedGenerationIsNoSuccess(t *testing.T) {
 	r := newRig(t)
 	r.pair()
@@ -134,7 +132,7 @@ func TestAckTimerOfARequestFromTheDoor(t *testing.T) {
 	}
 }
 
-// The core is told what no block device with our limits asks for.
+// The core panics on a request that no block device with our limits would issue.
 func TestRequestMustFit(t *testing.T) {
 	for _, ev := range []Event{
 		{Kind: EvRequest, Op: OpWriteZeroes, Bytes: wire.MaxTrimSize + 512},

@@ -1,15 +1,16 @@
 package replication
 
-// This file predicts when a flush is about to come, as it does after the writes to the log of a database.
+// This file predicts when a flush is about to come, as it does after the writes to the log of a database, and gives
+// those writes FUA.
 //
 // A flush waits for the peers, which costs a round trip that DRBD does not make. If the writes before it get FUA, they
-// are stable when they are answered, and the flush has nothing to do. But FUA makes each of those writes slower by about
-// a flush of the disk. So it pays where the link is slow or the disks flush quickly, and always for a single write. No
-// promise depends on the guess, because FUA only makes more data stable.
+// are stable when they are answered, and the flush has nothing to do. But FUA makes each of those writes slower by
+// about a flush of the disk. So it pays where the link is slow or the disks flush quickly, and always for a single
+// write. A wrong prediction is safe, because FUA only makes more data stable.
 //
-// FUA also pays beside other writers on a disk that does one thing at a time. They then wait for one flush together, and
-// leave the disk to it. Without FUA their next writes are queued before that flush. This shows only if all of them get FUA,
-// so it is always tried on all writes of a round.
+// FUA also pays with concurrent writers on a disk that does one thing at a time. They then wait for one flush together,
+// and the disk has nothing else to do. Without FUA their next writes are queued before that flush. This effect shows
+// only if all writers get FUA, so FUA is always tried on all writes of a round.
 
 // flushHabit decides whether writes get FUA, from how long requests have lately taken with and without it.
 type flushHabit struct {
@@ -28,15 +29,15 @@ type flushHabit struct {
 }
 
 const (
-	habitAfter = 4  // So many flushes in a row establish the habit.
+	habitAfter = 4  // After this many flushes in a row at which FUA would have paid, writes get FUA.
 	mostRounds = 32 // An application that has stopped flushing gets FUA for no more rounds than these.
 
-	// A commit that has begun with FUA goes on with it for so many more rounds than would pay. A single write without FUA
-	// gives the flush all its work, and beside other writers a commit often sees one round of theirs more than the last.
+	// A commit that has begun with FUA keeps it for this many more rounds than would pay. A single write without FUA
+	// gives the flush all its work, and with concurrent writers a commit often has one round more than the last.
 	spareRounds = 2
 
-	// The way that is not in use is measured anew after so many flushes, because disks and links change. It costs one round
-	// to try FUA, and habitAfter round trips to try the other way.
+	// The method that is not in use is measured again after this many flushes, because disks and links change. It costs
+	// one round to try FUA, and streakNeeded round trips to try plain writes.
 	triesFUAEvery   = 32
 	triesPlainEvery = 256
 )
@@ -56,8 +57,8 @@ func (h *flushHabit) predictsFlush(r *Request) bool {
 	return false
 }
 
-// goesOn reports whether the commit that is under way still gets FUA. A try ends after the spare rounds even if none of its
-// writes could be measured.
+// goesOn reports whether the commit that is under way still gets FUA. A trial of FUA ends after spareRounds, even if
+// none of its writes could be measured.
 func (h *flushHabit) goesOn() bool {
 	if h.rounds < spareRounds {
 		return h.pays(1)
@@ -83,8 +84,8 @@ func (h *flushHabit) noteFlush() {
 	}
 }
 
-// pays reports whether FUA for so many rounds costs clearly less than the flush that it spares. While FUA has not been
-// measured it seems to, so that it is tried.
+// pays reports whether FUA for the given number of rounds costs clearly less than the flush that it saves. While FUA
+// has not been measured the result is true, so that it is tried.
 func (h *flushHabit) pays(rounds int64) bool {
 	return h.writes == 1 || rounds <= mostRounds && rounds*(h.withFUA-h.plain) <= h.flush*3/4
 }
@@ -108,8 +109,8 @@ func (h *flushHabit) answered(r *Request, now int64) {
 	}
 }
 
-// average moves an average toward a sample, by one part in inertia. A request that has taken no time had nothing to do,
-// and does not count. One that was held up counts as if it had taken only a few times as long as usual.
+// average returns an exponential moving average, in which the sample has the weight 1/inertia. A sample of 0 is
+// ignored, because that request had nothing to do. An outlier is capped at four times the mean.
 func average(mean, sample, inertia int64) int64 {
 	if mean == 0 || sample == 0 {
 		return max(mean, sample)

@@ -21,8 +21,8 @@ func (r *rig) primaryTarget() {
 	}
 }
 
-// A flush of a Primary that is being synchronised is done when its source has flushed:
-// after a power cut that is whose data count.
+// The flush of a Primary that is a resync target waits for the source's flush, because the source's data count after a
+// power cut.
 func TestFlushOfSyncTarget(t *testing.T) {
 	r := newRig(t)
 	r.primaryTarget()
@@ -42,8 +42,8 @@ func TestFlushOfSyncTarget(t *testing.T) {
 	}
 }
 
-// The source is lost before it has flushed. If the resync has ended meanwhile our disk counts, and
-// does the flush, once; otherwise nobody can.
+// The source is lost before it has flushed. If the resync has ended meanwhile, our disk does the flush, once. Otherwise
+// no disk can.
 func TestFlushOutlivesResync(t *testing.T) {
 	for _, row := range []struct {
 		ended         bool
@@ -79,8 +79,8 @@ func TestFlushOutlivesResync(t *testing.T) {
 	}
 }
 
-// Beside another Primary a flush is done when both disks have flushed: if both nodes lose
-// power, either may be the one whose data count. Without the other ours is enough.
+// With two Primaries a flush waits for both disks, because the data of either may count after both nodes have lost
+// power. Without the other Primary, our disk is enough.
 func TestFlushBesidePrimary(t *testing.T) {
 	for _, lost := range []bool{false, true} {
 		r := dual(t, true)
@@ -101,8 +101,8 @@ func TestFlushBesidePrimary(t *testing.T) {
 	}
 }
 
-// A flush of a disk that fails before it ends says nothing any more: the peer's data count, and
-// it may have flushed nothing yet.
+// If our disk fails during a flush, that flush proves nothing. The peer's data count from then on, and it may not have
+// flushed yet.
 func TestFlushOfFailedDisk(t *testing.T) {
 	r := newRig(t)
 	r.volatile = true

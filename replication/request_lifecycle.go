@@ -370,9 +370,9 @@ func (c *Core) endAL(r *Request) {
 	}
 }
 
-// backToDoor puts a request back among those that wait at the door, from where it starts again. If a peer
-// has counted the write in an epoch, the write stays in the transfer log until the peer has acknowledged
-// that epoch, and a new request takes over its tag. Mirrors the retry of drbd_req.c.
+// requeue returns a request to the admission queue, from where it starts again. If a peer has counted the write in an
+// epoch, the write stays in the transfer log until the peer has acknowledged that epoch, and a new request takes over
+// its tag. Mirrors the retry of drbd_req.c.
 //
 // In a cluster the write is marked toward each peer whose connection is just ending, unless that peer has reported it
 // stable. The second attempt may never happen, and the disks would then differ without a bit (invariant 1).

@@ -8,13 +8,15 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file lets large discards and writes of zeroes give way to the other requests of applications.
+// This file throttles large discards and writes of zeroes, so that they do not starve the other requests of
+// applications.
 //
 // Such a range costs its sender nothing, and may cost a disk a second, if it has to write the zeroes or is read back.
 // mkfs and fstrim send many at once. Each flush would wait for all of them, because epochs become stable in order, and
-// they would fill the activity log. So ranges take turns. A turn begins as many bytes as the slowest disk has lately done
-// in a short time, and cuts the last request if that has more. The other requests pass the ranges that wait at the door.
-// That is allowed, because no order is promised among requests that are in flight together.
+// they would fill the activity log. So ranges are admitted in batches, called turns. A turn starts as many bytes as the
+// slowest disk has lately done in a short time, and splits the last request if that is larger. Other requests overtake
+// the ranges in the admission queue. That is allowed, because requests that are in flight together have no guaranteed
+// order.
 
 const (
 	// A range of up to largestPlainRange bytes takes no longer than a write may, and needs no turn.
@@ -26,14 +28,15 @@ const (
 	// One transaction of the activity log brings in this much. A larger turn is a multiple, so that no transaction is half empty.
 	transactionTurn = actlog.MaxUpdates * smallestTurn
 
-	// A turn is meant to take sharedTurn ns beside other requests, and loneTurn ns if none has come for that long.
+	// A turn is meant to take sharedTurn ns while there are other requests, and loneTurn ns if none has come for that
+	// long.
 	sharedTurn = 1e8
 	loneTurn   = 1e9
 )
 
 // rangeTurns is the present or the last turn of a volume.
 type rangeTurns struct {
-	op      Op          // Disks differ so much between discards and zeroes that the size is learnt for one of them.
+	op      Op          // Disks differ so much between discards and zeroes that size is measured for one of them.
 	size    unit.Sector // How much a turn may begin.
 	begun   unit.Sector // How much this turn has begun.
 	running int         // How many of its requests are not answered.
@@ -47,7 +50,7 @@ type rangeTurns struct {
 // needsTurn reports whether the request is a large range that has not had its turn yet.
 func (r *Request) needsTurn() bool { return r.bytes > largestPlainRange && !r.inTurn }
 
-// holdsRanges reports whether requests may be at the door only because they wait for their turn.
+// holdsRanges reports whether requests may be in the admission queue only because they wait for their turn.
 func (t *rangeTurns) holdsRanges() bool { return t.running > 0 || t.restUntil != 0 }
 
 // takeTurn reports whether a large range may start now. If so, it cuts off what has to wait for a later turn.
@@ -100,8 +103,8 @@ func (c *Core) largestRange(op Op) uint32 {
 	return most
 }
 
-// endPiece is called in place of the answer to a request that has had a turn. It reports whether a rest is left, which
-// then takes over the tag. The rest goes before the other ranges, so that tags become free one by one.
+// endPiece is called in place of the answer to a request that has had a turn. It reports whether a remainder is left,
+// which then takes over the tag. The remainder goes before the other ranges, so that tags become free one by one.
 func (d *Device) endPiece(r *Request) (goesOn bool) {
 	if d.turns.running--; d.turns.running == 0 {
 		d.endTurn()
@@ -117,8 +120,8 @@ func (d *Device) endPiece(r *Request) (goesOn bool) {
 	return true
 }
 
-// endTurn sizes the next turn by this one. If other requests have come since the end of the last turn, it then leaves the
-// disks to those for as long as it took.
+// endTurn computes the size of the next turn from the duration of this one. If other requests have come since the end
+// of the last turn, it also pauses the ranges for as long as this turn took.
 func (d *Device) endTurn() {
 	t, now := &d.turns, d.c.now
 	took, aim := now-t.began, int64(loneTurn)

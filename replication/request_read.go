@@ -39,7 +39,8 @@ func (c *Core) noData(r *Request) {
 	}
 }
 
-// awaitData has a request that no disk can serve wait at the door. It returns false if the request must fail instead.
+// awaitData has a request that no disk can serve wait in the admission queue. It returns false if the request must fail
+// instead.
 func (c *Core) awaitData(r *Request) bool {
 	switch {
 	case c.failIO || !c.inUse():

@@ -24,7 +24,7 @@ func (c *Core) suspendIO(cmd *Command) {
 	})
 }
 
-// quiet reports whether every unanswered request waits at a door, or is kept because its peer has gone. In
+// quiet reports whether every unanswered request is in an admission queue, or is kept because its peer has gone. In
 // DRBD's terms ap_bio_cnt is 0.
 func (c *Core) quiet() bool {
 	waiting := 0
@@ -80,10 +80,10 @@ func (d *Device) countAsCrashed() {
 	}
 }
 
-// dropDueGeneration is for a Primary of a pair that gives up its role before it has begun the
-// generation that the loss of its peer made due. Bits stand for answered writes that the peer has
-// not reported stable. Under protocol C the peer has them, unless it has lost power. Under A and B
-// it may never have got them, and the generation has to begin after all.
+// dropDueGeneration runs on a pair's Primary that is demoted before it has begun the generation that the loss of its
+// peer made due. Its dirty bits stand for answered writes that the peer has not reported stable. Under protocol C the
+// peer has them, unless it has lost power, so it is enough to count as crashed. Under A and B the peer may never have
+// got them, and the generation stays due.
 func (d *Device) dropDueGeneration() {
 	staysDue := false
 	for _, p := range d.peerDevices() {
@@ -100,9 +100,10 @@ func (d *Device) dropDueGeneration() {
 	}
 }
 
-// secureMarksOfRemovedPeer is for a suspended Primary of a pair whose peer is being removed. Both disks still have the
-// same generation, so their next handshake would drop the marks of answered writes. Under protocol C the peer has got
-// those writes, and it is enough to count as crashed. Under A and B it may lack them, so the postponed generation begins.
+// secureMarksOfRemovedPeer runs on a pair's suspended Primary whose peer is being removed. Both disks still have the
+// same generation, so their next handshake would drop the bits of answered writes. Under protocol C the peer has got
+// those writes, and it is enough to count as crashed. Under A and B it may lack them, so the postponed generation
+// begins.
 func (d *Device) secureMarksOfRemovedPeer(n *Connection) {
 	switch {
 	case !d.owesGenerationForMarks():

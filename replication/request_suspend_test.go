@@ -53,8 +53,7 @@ func TestSuspendDrains(t *testing.T) {
 	}
 }
 
-// A peer that goes while suspend-io waits does not keep it waiting; resume-io ends
-// the waiting, too.
+// suspend-io does not wait for a peer that is lost meanwhile. resume-io ends the wait too.
 func TestSuspendAndLoss(t *testing.T) {
 	r := newRig(t)
 	r.pair()
@@ -79,9 +78,8 @@ func TestSuspendAndLoss(t *testing.T) {
 	r.release()
 }
 
-// secondary --force fails what is frozen, and what comes, with EIO, and demotes.
-// To the next handshake we are a Primary that crashed, without a generation that
-// nobody was shown.
+// secondary --force fails the suspended requests and all later ones with EIO, and demotes. The next handshake sees a
+// crashed Primary, and no generation that applications never saw.
 func TestForcedDemotion(t *testing.T) {
 	r := newRig(t)
 	r.net.Fencing = FPStonith
@@ -140,7 +138,7 @@ func TestForcedDemotionOfSuspended(t *testing.T) {
 	}
 }
 
-// Suspended I/O is no reason to demote before the peer has reported what it has on its way.
+// Even while I/O is suspended, a demotion waits until the peer has acknowledged the writes in flight.
 func TestSecondaryWhileSuspended(t *testing.T) {
 	r := newRig(t)
 	r.net.Protocol = ProtocolA

@@ -26,7 +26,7 @@ func resuming(t *testing.T) *rig {
 	return r
 }
 
-// What came early starts once the node is Primary again: writes when its disk says so.
+// The waiting requests start once the node is Primary again, and writes once its superblock says so.
 func TestResumeStartsWhatWaited(t *testing.T) {
 	r := resuming(t)
 	r.connect(wire.UUIDs{Current: rigUUID}, rigSectors, peerState(state.Secondary, state.UpToDate, 8))
@@ -51,7 +51,7 @@ func TestResumeStartsWhatWaited(t *testing.T) {
 	}
 }
 
-// Only secondary --force gives up what waits.
+// Only secondary --force fails the waiting requests.
 func TestResumeGivenUp(t *testing.T) {
 	r := resuming(t)
 	if id := r.command(Command{Kind: CmdSecondary}); r.replies[id] != state.SSDeviceInUse || len(r.done) > 0 {
@@ -62,7 +62,7 @@ func TestResumeGivenUp(t *testing.T) {
 	}
 }
 
-// A Secondary serves nobody.
+// A Secondary serves no request.
 func TestSecondaryRefusesRequests(t *testing.T) {
 	r := newRig(t)
 	r.pair()
@@ -73,8 +73,8 @@ func TestSecondaryRefusesRequests(t *testing.T) {
 	}
 }
 
-// A generation is shown when it is on disk: an engine that dies before that leaves a disk
-// without it, one that dies just after that a disk that is ahead of what was noted.
+// A generation counts as shown when it is on disk. An engine that dies before then leaves a disk without it. One that
+// dies just after leaves a disk that is ahead of the journal.
 func TestResumeAroundNewGeneration(t *testing.T) {
 	r := newRig(t)
 	r.pair()
@@ -102,8 +102,7 @@ func TestResumeAroundNewGeneration(t *testing.T) {
 	}
 }
 
-// A Primary whose disk is to be overwritten shows its peer's data: the next engine must know, or it
-// refuses the peer.
+// A Primary that is a resync target shows its peer's data. The next engine must know that, or it would refuse the peer.
 func TestResumedTargetShowsPeersData(t *testing.T) {
 	r := newRig(t)
 	r.net.TwoPrimaries = true

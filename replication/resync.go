@@ -187,7 +187,7 @@ func (c *Core) resyncReply(p *PeerDevice, ev *Event, bytes uint32, op Op) error 
 		d.saveMarks()
 	}
 	p.noteSourcePosition()
-	if r.buf != 0 { // It has the copy that we have offered in vain.
+	if r.buf != 0 { // The buffer has our own copy, which the source did not accept.
 		c.out.Free = append(c.out.Free, r.buf)
 	}
 	c.releasePeerReq(r)
@@ -277,7 +277,7 @@ func (p *PeerDevice) resyncAcked(sector unit.Sector, bytes uint32, ok bool) {
 func (p *PeerDevice) takeEqualRange(sector, n unit.Sector) {
 	mayBeStale := p.rs.TakeAck(transfer.Span{From: sector, End: sector + n})
 	if p.repl.IsTarget() {
-		return // The news is from an earlier resync. By now our bits name the blocks that we need ourselves.
+		return // The ack belongs to an earlier resync. By now our bits name the blocks that we need ourselves.
 	}
 	if p.dev.c.isCluster() && (mayBeStale || !p.repl.Syncing()) {
 		return // The target's bits show what it lacks. Ours are cleared when the disks are known to be equal.

@@ -7,8 +7,8 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// A resync waits for the handler that may look at the data before, and reads no more of
-// the connection meanwhile. What its exit code does, on both sides.
+// A resync waits for its before-resync handler, and the data stream is not read meanwhile. The exit code decides, on
+// both sides, whether the resync begins.
 func TestBeforeResync(t *testing.T) {
 	for _, x := range []struct {
 		source bool

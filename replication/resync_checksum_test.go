@@ -17,8 +17,8 @@ func (r *rig) ticks() {
 	}
 }
 
-// A target with csums-alg asks by checksum; in-sync answers, whose block ids mean
-// nothing, and data both end it.
+// A target with csums-alg requests blocks by checksum. Both data and P_RS_IS_IN_SYNC, whose block id means nothing,
+// complete a request.
 func TestCSumTarget(t *testing.T) {
 	r := newRig(t)
 	r.net.CsumsAlg = "sha1"

@@ -11,7 +11,7 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file has the resyncs of a cluster. Each node that has data which a peer lacks offers a resync by
+// This file has the resyncs of a cluster (rule 23). Each node that has data which a peer lacks offers a resync by
 // sending its bitmap, and the peer accepts one offer at a time; see cluster.Offer.
 
 // owesOffer reports whether we have to offer the peer a resync.
@@ -51,7 +51,7 @@ func (p *PeerDevice) wantsResync() bool {
 	return standing.Gives(&theirs, &mine, kin)
 }
 
-// hasUsableData reports whether we judge the peer's disk good enough to be our source.
+// hasUsableData reports whether we evaluate the peer's disk good enough to be our source.
 func (p *PeerDevice) hasUsableData() bool {
 	return p.disk == state.UpToDate || p.exchange().stopgap.wanted
 }
@@ -119,9 +119,9 @@ func (p *PeerDevice) sendOffer() {
 	}
 }
 
-// resumesFirstResync reports whether the peer's disk of day 0 is in the middle of a resync that we have offered to
-// it. A kernel has no tally, and so does not name its disk. The peer's dirty bits are then the only sign that the disk is
-// still the same.
+// resumesFirstResync reports whether the peer's disk of day 0 is in the middle of a resync that we have offered to it.
+// A kernel sends no P_AL_SEQ, and so does not identify its disk. The peer's dirty bits are then the only sign that the
+// disk is still the same.
 //
 // Any other disk of day 0 is offered every block that was ever written. All such disks have one generation, so we may
 // have cleared our bits for an earlier one whose resync was cut short, or have set none for writes that an earlier one
@@ -220,8 +220,8 @@ func (p *PeerDevice) forgetIfEqual() {
 		return
 	}
 	if state.Repl(p.peerRepl) == state.Ahead {
-		// The peer reports writes that it keeps from us, and its standing may be older than those reports. Our bits
-		// alone say what the next resync copies, because it begins without an exchange of bitmaps (rule 23).
+		// The peer reports writes that it keeps from us, and its status report may be older than those reports. Our
+		// bits alone say what the next resync copies, because it begins without an exchange of bitmaps (rule 23).
 		return
 	}
 	mine, theirs := p.ourStanding(), p.peerStanding()
@@ -253,7 +253,7 @@ func (p *PeerDevice) forgetIfEqual() {
 
 // This part ends a resync in a cluster, where a third node may write to both disks meanwhile.
 
-// serves tells whether the resync from the peer can still end with equal disks.
+// serves reports whether the resync from the peer can still end with equal disks.
 func (p *PeerDevice) serves() bool {
 	mine, theirs := p.ourStanding(), p.peerStanding()
 	kin, ok := p.kin()
@@ -303,11 +303,11 @@ func (p *PeerDevice) noteSourcePosition() {
 	}
 }
 
-// noteEarlyWrites notes that the writes which wait for a P_PEER_ACK may be no part of the data that a resync gives us.
-// That is so when their Primary announces other data, after an attach, an invalidate or a failed write, and when a
-// resync begins beside two Primaries.
+// noteEarlyWrites flags the writes that wait for a P_PEER_ACK as early: they may be no part of the data that a resync
+// gives us. That is so when their Primary announces other data, after an attach, an invalidate or a failed write, and
+// when a resync begins while there are two Primaries.
 //
-// Such a write clears no bit when its P_PEER_ACK says that the source has it too, because that is right only if our
+// An early write clears no bit when its P_PEER_ACK says that the source has it too, because that is right only if our
 // disk has done all writes since (invariant 1). After a failed write a resync also waits until its source knows who has
 // that write.
 func (d *Device) noteEarlyWrites() {
@@ -371,7 +371,8 @@ func (p *PeerDevice) finishTargetInCluster() {
 	d.c.runHandler("after-resync-target", d, p)
 }
 
-// resyncRest is the least time between the end of a resync and one that repairs a failed write, in ns.
+// resyncHoldoff is the minimum time between the end of a resync and the start of one that repairs a failed write, in
+// ns.
 const resyncRest = 1e9
 
 // restBeforeResync puts off the resync of a disk that has failed a write just after its last resync. A resync by
@@ -427,11 +428,12 @@ func (p *PeerDevice) inherit() {
 	}
 }
 
-// askFlush sends P_FLUSH_REQUESTS to each Primary that is not our source. The source answers when it has
-// told us of all that Primary's writes which we did not get. The Primary sends us its later writes itself,
-// because it hears first that our disk is Inconsistent. Beside two Primaries we ask only when both send us their
-// writes. Until then a write of one Primary must clear no bit, because the other may have written that block again
-// without us. We ask once more when no block is left.
+// askFlush sends P_FLUSH_REQUESTS to each Primary that is not our source. The source answers when it has told us of all
+// that Primary's writes which we did not get. The Primary sends us its later writes itself, because it hears first that
+// our disk is Inconsistent.
+//
+// With two Primaries we ask only when both send us their writes. Until then a write of one Primary must clear no bit,
+// because the other may have written that block again without us. We ask once more when no block is left.
 func (p *PeerDevice) askFlush() {
 	for q := range p.dev.members() {
 		f, m := &q.exchange().flush, &p.dev.c.cluster
@@ -458,7 +460,7 @@ func (d *Device) isFedByAllPrimaries() bool {
 	})
 }
 
-// noteIfThrough has the rules run when the target of a resync has nothing left to ask for.
+// noteIfThrough makes the cluster's rules due when the target of a resync has no block left to request.
 func (p *PeerDevice) noteIfThrough() {
 	if !p.rs.IsActive() || p.repl != state.SyncTarget || p.hasBlocksLeft() {
 		p.rs.MoreLeft()
@@ -546,7 +548,7 @@ func (p *PeerDevice) mayWithhold() bool {
 	return p.dev.place.writers == 0 && p.exchange().heard.Is(standing.Patient)
 }
 
-// withholding tells whether writes are kept from the peer.
+// withholding reports whether we keep the applications' writes from the peer.
 func (p *PeerDevice) withholding() bool {
 	return p.rs.IsWithholding() && (p.repl == state.SyncSource || p.repl == state.PausedSyncS)
 }

@@ -6,10 +6,10 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file keeps the last writes of a pair's Primary that has crashed. Under protocol A or B, and with local
-// flushes, those may be on its own disk only, although both disks have the same generation. DRBD's handshake
-// does not always make that disk the source. We cannot change the handshake, because the peer runs it too. So one
-// of the nodes corrects its own generations, and they connect anew.
+// This file keeps the last writes of a pair's Primary that has crashed. Under protocol A or B, and with local flushes,
+// those may be on its own disk only, although both disks have the same generation. DRBD's handshake does not always
+// make that disk the source. We cannot change the handshake, because the peer runs it too. So one of the nodes corrects
+// its own generations, and they reconnect.
 
 // isAheadAfterCrash reports whether our disk may have flushed writes that the peer's disk lacks, while the
 // generations do not show it. It is false if the peer may have writes of its own, if applications use the peer's
@@ -25,19 +25,19 @@ func (p *PeerDevice) isAheadAfterCrash(peerRole state.Role) bool {
 		peerRole != state.Primary && !d.c.inUse() && !n.discardOnce
 }
 
-// beginGenerationAfterCrash begins the generation that we would have begun if we had lost the peer before we
-// crashed. The next handshake then makes us the source. We do not begin it at the attach, because it would turn
-// every fail-over into a split brain.
+// beginGenerationAfterCrash begins the generation that we would have begun if we had lost the peer before we crashed.
+// The next handshake then makes us the source. We do not begin it at the attach, because it would turn every failover
+// into a split brain.
 func (p *PeerDevice) beginGenerationAfterCrash() {
 	d, n := p.dev, p.conn
 	n.connectAnew("the peer may lack our last writes before the crash: connecting anew")
 	d.newCurrentFor(nodes.Of(int(n.peer)), d.c.random(), nil)
 }
 
-// yieldsToCrashedPrimary drops a bitmap UUID that stands for no writes of ours, and connects anew, if
-// the peer is of our generation and has crashed as a Primary. Under protocol A or B it may have
-// answered writes that never reached us. The bitmap UUID would make us the source, and the resync
-// would undo those writes. Our bits stay, so the resync from the peer covers them too.
+// yieldsToCrashedPrimary drops a bitmap UUID that stands for no writes of ours, and reconnects, if the peer is of our
+// generation and has crashed as a Primary. Under protocol A or B it may have answered writes that never reached us. The
+// bitmap UUID would make us the source, and the resync would undo those writes. Our bits stay, so the resync from the
+// peer covers them too.
 //
 // This has to happen before we vote on the connection. In DRBD 8.4's dialect there is no such
 // moment: the peer has outdated its disk by the time we hear of its crash.

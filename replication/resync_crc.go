@@ -8,15 +8,16 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file keeps two blocks from counting as equal only because their CRCs are. That is no matter of chance: a block
-// that ends with its own CRC, as the superblock of ext4 does, has the same CRC whatever else it holds.
+// This file keeps two blocks from counting as equal only because their CRCs are. Such collisions are systematic: a
+// block that ends with its own CRC, as the superblock of ext4 does, has the same CRC whatever else it holds.
 //
-// If csums-alg or verify-alg names a CRC, the nodes still exchange that name, and compare by standIn:
+// If csums-alg or verify-alg names a CRC, the nodes still exchange that name, but compare by strongAlg:
 //
-//   - The target of a resync sends a digest by standIn to an urbd, and asks a kernel for the blocks themselves. A source
-//     always computes standIn. Digests of two algorithms differ in length, so the block is sent if either node has a CRC.
-//   - VerifyS asks an urbd for standIn by the id of its request. A kernel answers with the CRC. If that
-//     equals ours, VerifyS fetches the peer's block, and compares again by standIn.
+//   - The target of a resync sends a digest by strongAlg to an urbd, and asks a kernel for the blocks themselves.
+//     A source always computes strongAlg. Digests of two algorithms differ in length, so the block is sent if either
+//     node has a CRC.
+//   - VerifyS asks an urbd for strongAlg by the id of its request. A kernel answers with the CRC. If that equals ours,
+//     VerifyS fetches the peer's block, and compares again by strongAlg.
 
 // standIn is the algorithm that takes the place of a CRC.
 const standIn = "sha256"
@@ -31,7 +32,7 @@ const (
 // isCRC reports whether an algorithm, or the kernel's driver of that name, is a CRC.
 func isCRC(alg string) bool { return strings.HasPrefix(alg, "crc") }
 
-// strong returns the algorithm whose equal digests show equal blocks where alg is configured.
+// strong returns the algorithm that is really used where alg is configured: strongAlg for a CRC, and otherwise alg.
 func strong(alg string) string {
 	if isCRC(alg) {
 		return standIn
@@ -57,7 +58,8 @@ func proofIn(k *wire.Packet) proof {
 	return byDigest
 }
 
-// PayloadSum returns the algorithm by which the shell computes Event.Sum of the payload of an arriving packet, or "".
+// PayloadDigestAlg returns the algorithm by which the shell must hash the payload of an arriving packet into
+// Event.Digest, or "" if no digest is needed.
 func PayloadSum(k *wire.Packet) string {
 	if k.BlockID == idOfFetch && k.Code == wire.PDataReply {
 		return standIn

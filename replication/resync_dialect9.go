@@ -246,7 +246,7 @@ func (c *Core) onFlushForward(n *Connection, _ *PeerDevice, ev *Event) error {
 	if asker := c.connOf(uint8(k.NodeID)); asker != nil && asker.usable() && asker.knowsFlushRequests() {
 		asker.eachPeerDevice(func(p *PeerDevice) {
 			if asker.sendsStandings() && p.repl.IsSource() && p.exchange().sent.TwoWrite() {
-				p.tell(true) // The asking node goes on counting writes from this standing.
+				p.tell(true) // The asking node goes on counting writes from this status report.
 			}
 		})
 		asker.ackFlush(k.FlushSeq, n.peer)

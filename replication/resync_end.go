@@ -57,10 +57,10 @@ func (p *PeerDevice) targetEnded(disk state.Disk) {
 	})
 }
 
-// endWithoutUs ends a resync that the target has ended although blocks are still dirty here. These blocks
-// belong to writes that our disk failed and the target has done. It waits for such writes that are still in
-// flight on our disk. It also waits for the acks of all blocks that we have sent, because nothing orders the
-// target's last ack before its report, which comes on the other stream.
+// endWithoutUs ends a resync on the source after the target has ended it, although blocks are still dirty here. These
+// blocks belong to writes that our disk failed and the target has done. It waits for such writes that are still in
+// flight on our disk. It also waits for the acks of all blocks that we have sent, because the target's P_STATE comes on
+// the other stream, and may overtake its last ack.
 func (p *PeerDevice) endWithoutUs() {
 	if p.rs.TargetsEnd() == state.Diskless || !p.conn.usable() || p.traffic.Serving() > 0 {
 		return

@@ -7,10 +7,9 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// A target says that the resync is over when the source has seen its last ack: a source
-// of 8.4 drops the word of one that does not wait for that, and stays SyncSource. Only
-// the answer to a ping that was sent behind the ack tells; one to a ping that went out
-// before may cross it.
+// A target reports the end of a resync only when the source has seen its last ack. A source of 8.4 ignores an earlier
+// report, and stays SyncSource. Only a ping that was sent after the ack proves that, because the answer to an earlier
+// ping may cross the ack.
 func TestResyncEndsBehindItsOwnPing(t *testing.T) {
 	r := newRig(t)
 	r.target(1)
@@ -44,8 +43,8 @@ func TestResyncEndsBehindItsOwnPing(t *testing.T) {
 	}
 }
 
-// The source takes us for UpToDate when the last block is here, we when it is stable. If
-// it loses its disk in between, or us, ours is the one with all data.
+// The source counts our disk as UpToDate when the last block has arrived, and we do when it is stable. If the source
+// loses its disk or the connection in between, our disk is the one with all data.
 func TestResyncEndsWithoutItsSource(t *testing.T) {
 	gone := map[string]func(r *rig){
 		"the disk":       func(r *rig) { r.data(peerState(state.Primary, state.Diskless, uint8(state.Established))) },
@@ -74,8 +73,8 @@ func TestResyncEndsWithoutItsSource(t *testing.T) {
 	}
 }
 
-// A write that both disks have clears its bits, unless the peer said so over a connection
-// that is gone: the handshake since then has marked them again on both nodes.
+// A write that both disks have clears its bits, unless the peer's ack came over an earlier connection. The handshake
+// since then has marked them again on both nodes.
 func TestInSyncBeforeReconnect(t *testing.T) {
 	for _, lost := range []bool{false, true} {
 		r := newRig(t)
@@ -97,9 +96,8 @@ func TestInSyncBeforeReconnect(t *testing.T) {
 	}
 }
 
-// A source whose disk fails to do a write has blocks marked that the target has, which asks for
-// none of them. The resync ends with the target's word, whatever comes first, and our disk is the
-// one that lacks something.
+// A source whose disk fails a write has blocks marked that the target has, and does not request. The resync ends with
+// the target's report, in any order of events, and our disk becomes the one that lacks data.
 func TestSourceMissesWrite(t *testing.T) {
 	fail := func(r *rig) { r.failDisk() }
 	ack := func(r *rig) { r.ackTo(wire.PRSWriteAck, 0) }
@@ -137,8 +135,8 @@ func TestSourceMissesWrite(t *testing.T) {
 	}
 }
 
-// The same if the target had nothing to ask for: its word may be one of before the resync, so the
-// nodes connect anew and compare their bitmaps.
+// If the target had nothing to request, its report may date from before the resync. The nodes then reconnect and
+// compare their bitmaps.
 func TestSourceMissesOnlyWrite(t *testing.T) {
 	r := newRig(t)
 	r.disk.OnIOError = EPPassOn

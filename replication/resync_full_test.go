@@ -7,8 +7,8 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// The source of a full sync that we asked for may begin, and say so on the data stream,
-// before its yes on the control stream is here. A source of 8.4 does that in no time.
+// The source of a full sync that we asked for may send its sync UUID on the data stream before its yes arrives on the
+// control stream. A source of 8.4 is that fast.
 func TestSyncUUIDOvertakesTheAnswer(t *testing.T) {
 	const sync = 0x3333333333333330
 	for _, c := range []struct {
@@ -35,7 +35,7 @@ func TestSyncUUIDOvertakesTheAnswer(t *testing.T) {
 	}
 }
 
-// A second request for a full sync, which the peer refuses, takes nothing from the first.
+// A second request for a full sync, which the peer refuses, does not disturb the first.
 func TestFullSyncAskedForTwice(t *testing.T) {
 	r := newRig(t)
 	r.pair()
@@ -51,7 +51,7 @@ func TestFullSyncAskedForTwice(t *testing.T) {
 	}
 }
 
-// A peer that lets its disk go before a resync of new space begins does not get one.
+// A peer that loses its disk before a resync of new space begins does not get that resync.
 func TestNoSourceOfDiskless(t *testing.T) {
 	r := newRig(t)
 	r.pair()
@@ -136,9 +136,8 @@ func TestNoFullSyncDuringResize(t *testing.T) {
 	}
 }
 
-// The disk of a peer that asked for a full sync of ours fails. If it had not heard our yes we
-// have all that it wrote, and it gets everything when it has a disk again; else we lack what
-// it wrote alone.
+// The disk of a peer fails that has asked for a full sync of ours. If the peer had not heard our yes, we have all its
+// writes, and it gets a full resync when it has a disk again. Otherwise we lack what it wrote alone.
 func TestSourceFailsBeforeFullSync(t *testing.T) {
 	for _, role := range []state.Role{state.Primary, state.Secondary} {
 		for counted, want := range map[state.Disk]state.Disk{state.UpToDate: state.UpToDate, state.Inconsistent: state.Inconsistent} {

@@ -8,7 +8,7 @@ import (
 
 // This file decides how fast a resync runs.
 
-// This part slows a resync down on its source, so that the applications there keep their speed.
+// This part throttles a resync on its source, so that the applications there keep their speed.
 
 // Applications go before the resync of their volume. While they are at work on the source, the source
 // answers resync requests only as fast as the applications make progress, and at least at c-min-rate. Each
@@ -40,7 +40,7 @@ const (
 // paceCost is the time in ns that a resync request is assumed to take until one has been measured.
 const paceCost = 2e6
 
-// pace is the balance between the applications and the resync of a volume that is a source.
+// pace balances the applications of a volume against the resyncs of which it is the source.
 type pace struct {
 	last   int64 // The time at which the last application request was answered.
 	credit int64 // Sectors that the resync has earned. It is negative if a request was served in advance.
@@ -57,8 +57,8 @@ type pace struct {
 // watching reports whether the volume is the source of an automatic resync.
 func (w *pace) watching(now int64) bool { return now < w.watchUntil }
 
-// idle reports whether the applications on this node have left the volume alone for a while. Requests that
-// are suspended or wait at the door do not count, because they may be waiting for the resync to give them a
+// idle reports whether the applications on this node have left the volume alone for a while. Requests that are
+// suspended or wait in the admission queue do not count, because they may be waiting for the resync to give them a
 // second copy.
 func (d *Device) idle() bool {
 	return (d.ublkRequests == d.door.n || d.c.suspended()) && (d.pace.last == 0 || d.c.now-d.pace.last >= paceIdle)
@@ -87,7 +87,8 @@ func (w *pace) earn(c *Core, sectors, most int64) {
 	c.mayProceed = c.mayProceed || w.held > 0 && w.credit >= paceStep
 }
 
-// hold tells whether a resync request of the peer has to wait, and counts it.
+// hold reports whether a resync request of the peer has to wait in favour of the applications, and counts it as held or
+// as started.
 func (d *Device) hold(r *peerReq) bool {
 	w := &d.pace
 	switch {

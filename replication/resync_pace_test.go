@@ -22,8 +22,8 @@ func (r *rig) count(code wire.Code) (n int) {
 	return n
 }
 
-// busySource is a Primary source with n resync requests of 128 KiB before it, the
-// first of them sent after a write of the applications was answered.
+// busySource returns a Primary source that has got n resync requests of 128 KiB, the first of them after an
+// application's write was answered.
 func busySource(t *testing.T, n int) *rig { return busySourceAt(t, n, false) }
 
 // busySourceAt is busySource, whose configuration names a rate if tuned is true.
@@ -54,7 +54,7 @@ func (r *rig) appWrite(sector unit.Sector) {
 	r.control(wire.Packet{Code: wire.PWriteAck, Sector: k.Sector, Size: 4096, BlockID: k.BlockID})
 }
 
-// Applications that work keep the resync back to what they earn for it.
+// Active applications limit the resync to the credit that their requests earn.
 func TestPaceApplications(t *testing.T) {
 	r := busySourceAt(t, 40, true)
 	before := r.count(wire.PRSDataReply)
@@ -72,8 +72,7 @@ func TestPaceApplications(t *testing.T) {
 	}
 }
 
-// A resync that nobody is in the way of has everything to itself; one that somebody
-// was goes on when that ends.
+// Without applications a resync is not throttled. A throttled resync speeds up when they stop.
 func TestPaceIdle(t *testing.T) {
 	r := busySource(t, 40)
 	if r.count(wire.PRSDataReply) == 40 {
@@ -88,7 +87,7 @@ func TestPaceIdle(t *testing.T) {
 	}
 }
 
-// Applications that hang don't stop the resync: c-min-rate is what it has at least.
+// Applications that hang don't stop the resync, which gets c-min-rate at least.
 func TestPaceMinRate(t *testing.T) {
 	r := busySource(t, 40)
 	r.request(OpWrite, 2, rigSectors-16, 4096) // is never acknowledged
@@ -103,7 +102,7 @@ func TestPaceMinRate(t *testing.T) {
 	}
 }
 
-// What waits goes with the connection, and with the resync.
+// Held requests are freed when the connection or the resync ends.
 func TestPaceEnds(t *testing.T) {
 	r := busySource(t, 40)
 	r.step(Event{Kind: EvConnDown, Down: DownNetwork})
@@ -118,8 +117,7 @@ func TestPaceEnds(t *testing.T) {
 	}
 }
 
-// A link that brings all that is asked for is asked for twice as much, up to
-// c-max-rate.
+// If a link delivers all that is requested, the rate doubles, up to c-max-rate.
 func TestResyncFaster(t *testing.T) {
 	r := newRig(t)
 	r.target(rigBits)
@@ -146,8 +144,8 @@ func TestResyncFaster(t *testing.T) {
 	}
 }
 
-// thinker is an application that pauses between its writes, beside a resync over a
-// link that takes a while for each block. What it writes comes behind them.
+// thinker is an application that pauses between its writes. A resync shares its link, which takes a while for each
+// block, and its writes queue behind those blocks.
 type thinker struct {
 	*rig
 	each    int64   // ns that the link takes for a block
@@ -179,8 +177,7 @@ func (x *thinker) linkFree() int64 {
 	return x.now
 }
 
-// Pauses of an application that never rests for long are the resync's, and it keeps
-// half of its speed.
+// The resync uses the short pauses of an application, which keeps half of its speed.
 func TestPacePauses(t *testing.T) {
 	t.Run("automatic", func(t *testing.T) { testPacePauses(t, false) })
 	t.Run("tuned", func(t *testing.T) { testPacePauses(t, true) })

@@ -65,7 +65,7 @@ func (p *PeerDevice) verifyMoved(was, is state.Repl) {
 	}
 }
 
-// announcesVerify reports whether we tell the peer when we enter and leave a verify. In a cluster each node judges
+// announcesVerify reports whether we tell the peer when we enter and leave a verify. In a cluster each node evaluates
 // the other's disk by itself, so one may leave the verify for a reason that the other does not see.
 func (p *PeerDevice) announcesVerify() bool {
 	return p.dev.c.isCluster() && p.conn.usable() && p.conn.sendsStandings()

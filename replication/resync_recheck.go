@@ -5,13 +5,13 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file has the resync that follows the demotion of a Primary without quorum. DRBD makes such a node the
-// target of the next good disk that it meets, even if no block is marked, and so runs its resync handlers. We
-// do the same under DRBD's promise. Under a record we don't, because the disk would be Inconsistent for a
-// moment, and may be one that the record counts on.
+// This file has the resync that follows the demotion of a Primary without quorum, which is called a recheck. DRBD makes
+// such a node the target of the next UpToDate disk that it meets, even if no block is marked, and so runs its resync
+// handlers. We do the same without a record. Under a record we don't, because the disk would be Inconsistent for a
+// moment, and may be the only current one.
 
-// noteDemotion notes whether a resync has to follow this demotion. That is so for an UpToDate disk that has neither
-// quorum nor a record. This file calls that resync a recheck.
+// noteDemotion notes whether a recheck has to follow this demotion. That is so for an UpToDate disk that has neither
+// quorum nor a record.
 func (d *Device) noteDemotion() {
 	d.place.rechecks = d.promise() == PromiseDRBD && !d.quorate && d.disk == state.UpToDate
 }

@@ -142,10 +142,10 @@ func (p *PeerDevice) isWorseDisk(ours bool) bool {
 	return p.disk < p.dev.disk
 }
 
-// noteUntouched is called when we become the source of a resync. The after-split-brain policies take the
-// number of our dirty bits for the size of our changes. The bits of a resync only say what the target lacks,
-// so a Secondary announces none from now on. A resync that ends a split brain is the exception. If it is
-// interrupted before the target has stored its defeat, the policies decide again, and must see the same numbers.
+// noteUntouched is called when we become the source of a resync. It makes a Secondary announce no dirty bits from now
+// on, because the after-split-brain policies take their number for the size of our changes, and the bits of a resync
+// only say what the target lacks. A resync that resolves a split brain is the exception. If it is interrupted before
+// the target has stored that it lost, the policies decide again, and must see the same numbers.
 func (p *PeerDevice) noteUntouched() {
 	said, _ := p.dev.lineage.Heard(int(p.conn.peer))
 	hasForked := said.Bitmap != 0 && !uuid.Same(said.Current, p.dev.lineage.Current()) && !uuid.Same(said.Current, p.gen().Bitmap)

@@ -12,7 +12,7 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// thin gives the rig's node the shell and the peer that a daemon of today has.
+// thin gives the rig's node a shell and a peer that support thin resyncs.
 func (r *rig) thin() {
 	r.d().limits.Thin = true
 	r.n().release, r.n().version = release.Current, 118 // The first level with P_RS_SPLIT.
@@ -79,7 +79,7 @@ func TestThinTargetWritesOnlyData(t *testing.T) {
 	}
 }
 
-// Beside a kernel, no request is larger than before, whatever the answers are.
+// With a kernel as the source, requests do not grow, whatever the answers are.
 func TestThinTargetBesideKernel(t *testing.T) {
 	r := newRig(t)
 	r.target(rigBits)
@@ -113,8 +113,8 @@ func TestClearingFollowsOptions(t *testing.T) {
 	}
 }
 
-// A write to a range that is being looked up waits, and reaches the target behind the word that the
-// range is a hole. A look at a range that is being written waits for the write.
+// A write waits while its range is looked up in the map of holes, and reaches the target after the answer that the
+// range is a hole. A lookup waits for a write to its range.
 func TestWriteRacesWithHole(t *testing.T) {
 	r := newRig(t)
 	r.source(512)
@@ -195,7 +195,7 @@ func TestAutomaticRateLimit(t *testing.T) {
 	}
 }
 
-// A rate that is named in the middle of a tick does not meet the unlimited credit of that tick.
+// A rate that is configured in the middle of a tick does not get the unlimited credit of that tick.
 func TestRateNamedDuringResync(t *testing.T) {
 	r := newRig(t)
 	r.target(rigBits)

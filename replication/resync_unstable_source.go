@@ -9,21 +9,21 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file has the resyncs of a cluster that cannot make their target UpToDate. We call their source a
-// stopgap. There are two kinds:
+// This file has the resyncs of a cluster that cannot make their target UpToDate. Their source is called an unstable
+// source, and there are two kinds:
 //
 //   - The source is Outdated, and no better disk is in reach. The target becomes an equal, Outdated copy.
-//   - The source follows a Primary that the target does not reach. DRBD calls such a source unstable. It gives a
+//   - The source follows a Primary that the target does not reach, which is DRBD's meaning of unstable. It gives a
 //     single pass over the blocks that were marked at the start. The target stays Inconsistent and keeps its
 //     generation, but the next resync from that source has only the later writes to copy.
 
-// stopgapPatience is how long a disk waits for a better source before it takes a stopgap, in ns. A node that
-// returns reaches its peers one after the other, and should not lose its consistent data to the first of them.
+// unstableSourceDelay is how long a disk waits for a better source before it accepts an unstable one, in ns. A node
+// that returns reaches its peers one after the other, and should not lose its consistent data to the first of them.
 const stopgapPatience = 5e9
 
-// stopgap is our state toward a peer as a possible stopgap.
+// unstableSource is our state toward a peer that may become our unstable source.
 type stopgap struct {
-	due    int64 // When our patience ends, or 0 if the peer is no stopgap that we would accept.
+	due    int64 // When unstableSourceDelay ends, or 0 if we would not accept the peer as a source.
 	wanted bool  // We want a resync from the peer, or want the present one to go on.
 	passed bool  // The peer has given us a single pass, and still follows a Primary that we don't reach.
 }
@@ -50,7 +50,7 @@ func (p *PeerDevice) reviewStopgap() {
 	s.wanted = c.now >= s.due
 }
 
-// asStopgap describes the peer, whose standing is theirs, as a source that cannot make our disk UpToDate.
+// asStopgap describes the peer, whose status report is theirs, as a source that cannot make our disk UpToDate.
 func (p *PeerDevice) asStopgap(theirs *standing.Standing) cluster.Stopgap {
 	d, said := p.dev, p.exchange().said
 	isBetter := func(q *PeerDevice) bool {
@@ -86,7 +86,7 @@ func (p *PeerDevice) servesAsStopgap() bool {
 	return standing.Improves(&w.heard, &mine, kin) && p.disk == w.heard.Disk && w.heard.Says(standing.SinglePass) == (p.disk == state.UpToDate)
 }
 
-// This part is the side of the source.
+// This part runs on the source.
 
 // chooseKindOfOffer decides whether the resync that we are about to offer is a single pass. The kind stays
 // until the target ends that resync.
@@ -110,7 +110,7 @@ func (p *PeerDevice) noteReturnAfterPass() {
 // givesSinglePass reports whether we offer or give the peer a single pass.
 func (p *PeerDevice) givesSinglePass() bool { return p.repl.IsSource() && p.exchange().givesPass }
 
-// givesStopgap reports whether we are the resync source of a peer that has said that it accepts us as a stopgap.
+// isUnstableSource reports whether we are the resync source of a peer that has said that it accepts an unstable source.
 func (p *PeerDevice) givesStopgap() bool {
 	return p.repl.IsSource() && p.exchange().heard.Says(standing.MakesDo)
 }

@@ -7,10 +7,10 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file has the resyncs of a cluster that are due, but wait for another resync. Either the target has
-// another source at present, or the source is a target itself. Both nodes know of such a resync by their
-// standings, and administrators see it as PausedSyncS and PausedSyncT, as in DRBD. The nodes exchange their
-// bitmaps only when its turn has come, so the target keeps consistent data until then.
+// This file has the resyncs of a cluster that are due, but wait for another resync. Either the target has another
+// source at present, or the source is a target itself. Both nodes know of such a resync by their status reports, and
+// administrators see it as PausedSyncS and PausedSyncT, as in DRBD. The nodes exchange their bitmaps only when its turn
+// has come, so the target keeps consistent data until then.
 
 // replOrWaitingResync returns the replication state, or the paused state of a resync that waits for its turn.
 func (p *PeerDevice) replOrWaitingResync() state.Repl {

@@ -21,8 +21,8 @@ const (
 	rigSectors = rigBits * unit.SectorsPerBit
 )
 
-// rig is one core with a shell that a test holds in its hands: the test plays
-// the peer, and may keep the ends of I/O back.
+// rig is one core with a shell that the test controls. The test plays the peer, and may hold back the completions of
+// I/O.
 type rig struct {
 	t        *testing.T
 	c        *Core
@@ -121,7 +121,7 @@ func (r *rig) command(cmd Command) uint64 {
 	return cmd.ID
 }
 
-// step gives an event to the core and does what comes of it.
+// step gives an event to the core and carries out its effects.
 func (r *rig) step(ev Event) {
 	r.todo = append(r.todo, ev)
 	for len(r.todo) > 0 {
@@ -220,7 +220,7 @@ func (r *rig) buf(what string) BufID {
 	return r.nextBuf
 }
 
-// release ends what was kept back, and keeps nothing any more.
+// release completes the I/O that was held back, and holds back no more.
 func (r *rig) release() {
 	r.holdDisk, r.holdMeta, r.holdSent = nil, false, false
 	for _, io := range r.ios {
@@ -288,7 +288,7 @@ func (r *rig) d() *Device     { return r.c.vols[0] }
 func (r *rig) p() *PeerDevice { return r.d().peers[0] }
 func (r *rig) n() *Connection { return r.c.conns[0] }
 
-// pair is an established connection to a peer with the same data; Primary here.
+// pair makes us Primary, with an established connection to a peer that has the same data.
 func (r *rig) pair() {
 	r.start(ResOpts{})
 	r.attach()

@@ -18,7 +18,7 @@ import (
 // promotion is the state of a promotion that is under way.
 type promotion struct {
 	cmd    *Command
-	fenced nodes.Set        // The peers of which the fence-peer handler has said that they have no newer data.
+	fenced nodes.Set        // The peers that the fence-peer handler has fenced, or has found to have no newer data.
 	raised map[*Device]bool // The disks that the promotion makes UpToDate.
 	left   int              // How many answers of peers are outstanding.
 	rv     state.RV
@@ -225,7 +225,7 @@ func (c *Core) decideAfterOrphans(m *promotion) {
 func (c *Core) decidePromotion(m *promotion) {
 	for _, n := range c.connections() {
 		if n != nil {
-			n.granted = false // From now on our role tells whether we were promoted.
+			n.granted = false // From now on our role reports whether we were promoted.
 		}
 	}
 	rv := m.rv
@@ -318,13 +318,13 @@ func (c *Core) checkPromotion(m *promotion) state.RV {
 	return rv
 }
 
-// reliesOnOldStanding reports whether a promotion would prefer a peer's disk to ours because of a standing from the
-// time of a Primary that has gone, which may have been this node, or from a generation before ours. Such a standing may
-// show a disk as UpToDate that has missed writes since, and it keeps our own disk Consistent. We would give up our
-// disk, which may be the only current one. A standing that its node has not stored yet is no safer.
-// A Primary that resumes has only new connections.
+// reliesOnOldReport reports whether a promotion would prefer a peer's disk to ours because of an outdated status
+// report. A report is outdated if it names a Primary that has gone, which may have been this node, or has a generation
+// before ours. It may show a disk as UpToDate that has missed writes since, and it keeps our own disk Consistent. We
+// would then give up our disk, which may be the only current one. A report of a state that the peer has not stored yet
+// is no safer. A Primary that resumes is exempt, because all its connections are new.
 //
-// The promotion waits for the peer's next standing. If none comes, it is refused even with --force, and disconnect
+// The promotion waits for the peer's next report. If none comes, it is refused even with --force, and disconnect
 // --force from that peer ends the wait.
 func (d *Device) reliesOnOldStanding() bool {
 	c := d.c

@@ -5,10 +5,10 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file handles applications that use a Secondary. The shell may not learn of an open, so the first
-// request stands for it. The volume's door closes, and the core asks the shell (Effects.Knock). The shell
-// promotes the node or admits a reader if it can, and then answers (CmdAdmit). For the same reason, the core
-// asks the shell for openers before it consents to a peer's promotion.
+// This file handles applications that use a Secondary. The shell may not learn of an open, so the first request stands
+// for it. The volume stops admitting requests, and the core sends the shell an AccessQuery. The shell promotes the node
+// or admits a reader if it can, and then answers with CmdAdmit. For the same reason, the core asks the shell for
+// openers before it consents to a peer's promotion.
 
 // admitOnSecondary admits a request on a Secondary, or asks the shell about it. The caller has checked that
 // nothing else holds the request back.
@@ -18,7 +18,7 @@ func (d *Device) admitOnSecondary(r *Request) bool {
 	case r.op == OpFlush: // Nothing has been written, so there is nothing to flush.
 		c.finish(r)
 	case r.op == OpRead && c.reading && c.mayRead().OK() && (r.isAdmitted || c.users.staleness == NotStale):
-		// Beside stale users the shell is asked about each read, because it may be that of a new mount.
+		// While there are stale users, the shell is asked about each read, because it may come from a new mount.
 		if !d.confirmRead(r) {
 			return false
 		}
@@ -31,8 +31,8 @@ func (d *Device) admitOnSecondary(r *Request) bool {
 	return true
 }
 
-// answerKnock opens the door again when the shell has answered. After a refusal, it fails all waiting
-// requests that need the same kind of access.
+// answerAccessQuery admits requests again when the shell has answered. After a refusal, it fails all waiting requests
+// that need the same kind of access.
 func (d *Device) answerKnock(cmd *Command) {
 	c := d.c
 	d.frozen--
@@ -112,7 +112,7 @@ func (n *Connection) askOpeners(decide func()) {
 	q.waiting = append(q.waiting, decide)
 	q.rounds = 0
 	if len(q.waiting) > 1 {
-		q.outdated = true // The shell may have looked before this request came.
+		q.outdated = true // The shell may have checked before this request came.
 		return
 	}
 	n.knockForOpeners()
@@ -174,10 +174,10 @@ func (n *Connection) askOpenersForVote(id twopc.ID, decide func()) {
 // This part keeps a peer from leaving a Primary whose last user has gone. DRBD demotes within the last close, and the shell
 // hears of that close a moment later. A peer that left in that moment would become Outdated for nothing.
 
-// partingPatience is how long a peer's disconnect waits for the shell at most, in ns.
+// closeCheckTimeout is how long a peer's disconnect waits for the shell at most, in ns.
 const partingPatience = 5e9
 
-// putOffParting reports whether the peer has to try its disconnect again, because the shell has yet to look for a last
+// deferDisconnect reports whether the peer has to retry its disconnect, because the shell has yet to check for a last
 // close. Our vote cannot wait for the shell instead, because the demotion needs a transaction of its own.
 func (n *Connection) putOffParting() bool {
 	c, l := n.c, &n.link
@@ -242,7 +242,7 @@ const (
 	toWrite access = true
 )
 
-// farewell says how the last connection to a peer has ended.
+// disconnectKind says how the last connection to a peer has ended.
 type farewell uint8
 
 const (
@@ -265,7 +265,7 @@ func (n *Connection) partInOrder() (outdates bool) {
 	return false
 }
 
-// mayGoOn checks whether a mere open is reason enough to go on without the absent peers.
+// mayGoOn checks whether an open may promote this node, or read from it, while some peers are absent.
 func (c *Core) mayGoOn(want access) state.RV {
 	switch {
 	case c.noQuorum:

@@ -6,8 +6,8 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// A vote on a peer's promotion waits until the shell has looked for openers. A reader, such as
-// blkid, is served meanwhile, since the shell may be waiting for him to finish.
+// A vote on a peer's promotion waits until the shell has checked for openers. A reader, such as blkid, is served
+// meanwhile, because the shell may be waiting for it to finish.
 func TestConsentWaitsForOpeners9(t *testing.T) {
 	for _, answer := range []Openers{OpenersNone, OpenersSome} {
 		w := newNines(t)
@@ -19,7 +19,7 @@ func TestConsentWaitsForOpeners9(t *testing.T) {
 		if !w.b.c.reading {
 			t.Error("a reader was refused while the vote waited")
 		}
-		for _, said := range []Openers{OpenersNone, answer} { // the first look is older than the reader
+		for _, said := range []Openers{OpenersNone, answer} { // The first check is older than the reader.
 			if w.a.c.Primary() {
 				t.Fatal("the peer is Primary before the shell has answered")
 			}
@@ -33,7 +33,7 @@ func TestConsentWaitsForOpeners9(t *testing.T) {
 	}
 }
 
-// A node that has been disconnected is promoted by an open only if it parted in order from a Secondary.
+// A disconnected node is promoted by an open only if it left a Secondary in order.
 func TestOpenAfterDisconnect9(t *testing.T) {
 	for _, c := range []struct {
 		name               string

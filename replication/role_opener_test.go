@@ -31,7 +31,7 @@ func TestWriteWaitsForAnswer(t *testing.T) {
 	}
 }
 
-// A refusal is for requests of one kind; the others ask for themselves.
+// A refusal applies to reads or to writes. Requests of the other kind get a query of their own.
 func TestRefusedWriteLeavesRead(t *testing.T) {
 	r := askingPair(t)
 	r.request(OpWrite, 1, 0, 4096)
@@ -51,7 +51,7 @@ func TestRefusedWriteLeavesRead(t *testing.T) {
 	}
 }
 
-// A Primary that speaks 8.4 is lost while an opener waits: that is no fail-over.
+// A Primary that speaks 8.4 is lost while an opener waits: that is no failover.
 func TestOpenerDoesNotGoOnAlone84(t *testing.T) {
 	r := askingPair(t)
 	r.data(peerState(state.Primary, state.UpToDate, uint8(state.Established)))
@@ -73,11 +73,11 @@ func promotionRequest84() wire.Packet {
 	return wire.Packet{Code: wire.PStateChgReq, Mask: wire.StateRole, Value: wire.StateWord(0).WithRole(uint8(state.Primary))}
 }
 
-// A Secondary consents to a peer's promotion only after the shell has looked for openers.
+// A Secondary consents to a peer's promotion only after the shell has checked for openers.
 func TestConsentWaitsForOpeners84(t *testing.T) {
 	for _, x := range []struct {
 		name    string
-		reader  bool // is let in while the shell looks
+		reader  bool // A reader is admitted while the shell checks.
 		answers []Openers
 		want    state.RV
 	}{

@@ -4,9 +4,10 @@ import "github.com/urbd/urbd/replication/state"
 
 // This file keeps the users of a Secondary from writing on top of data that have changed below them.
 //
-// A user remembers what it has read: a file system has its trees, and the page cache has its dirty and mapped pages. No
-// peer is promoted while a volume is open here, unless this node is cut off or has no daemon. If that has happened, what
-// the users remember is older than the volume. They are stale then, and the node is not promoted until they have all gone.
+// A user caches what it has read: a file system has its trees, and the page cache has its dirty and mapped pages. No
+// peer is promoted while a volume is open here, unless this node is cut off or has no daemon. If that has happened, the
+// users' caches are older than the volume. The users are then stale, and the node is not promoted until they have all
+// gone.
 
 // secondaryUsers is what the core knows of the applications that have a volume of a Secondary open. The zero value says that
 // there are none.
@@ -48,11 +49,11 @@ func (d *Device) shownData() shownData {
 	return shownData{}
 }
 
-// staleness judges the data that the users of the volume began with.
+// staleness compares the data that the users of the volume began with to the present ones.
 //
-// A write that this node misses begins a generation, if this node has a good disk. Nobody begins one for a node that reads
-// from a peer, so such a node has to allow for a write when it loses that peer. The resync after the crash of a Primary
-// may change a disk within one generation.
+// If this node has an UpToDate disk, a write that it misses begins a generation, so a change shows in the generation.
+// Nobody begins one for a node that reads from a peer, so such a node must assume a write when it loses that peer. The
+// resync after the crash of a Primary may also change a disk within one generation.
 func (d *Device) staleness() Staleness {
 	switch then, now := d.usersData, d.shownData(); {
 	case !d.hasUsers:
@@ -75,7 +76,7 @@ func (c *Core) hasSolePrimaryPeer() bool {
 	return false
 }
 
-// staleness judges the present users of this Secondary.
+// staleness reports whether the present users of this Secondary are stale.
 func (c *Core) staleness() Staleness {
 	if !c.users.exist || c.inUse() {
 		return NotStale
@@ -101,7 +102,8 @@ func (c *Core) noteUsers() {
 	}
 }
 
-// followUsers runs after every change of state. Users stay stale although the cause passes, as when the peer is demoted.
+// followUsers updates the users' staleness after every change of state. Users stay stale when the cause has passed, as
+// when the peer is demoted.
 func (c *Core) followUsers() {
 	if c.inUse() {
 		c.users = secondaryUsers{}
@@ -122,7 +124,7 @@ func (c *Core) followUsers() {
 func (c *Core) onUsers(cmd *Command) {
 	switch cmd.Users {
 	case UsersSeen:
-		if !c.hasSolePrimaryPeer() { // Beside a Primary a new user gets no data, and can leave none.
+		if !c.hasSolePrimaryPeer() { // While a peer is Primary, a new user can neither read nor leave dirty pages.
 			c.noteUsers()
 		}
 	case UsersInherited:

@@ -8,8 +8,8 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// A promotion beside a Primary that is one no longer, whose word is on its way, waits for it. One
-// that stays Primary is in the way after a moment.
+// A promotion waits a moment if the peer is Primary, because its demotion may be on its way. If the peer stays Primary,
+// the promotion is refused.
 func TestPromotionCrossesDemotion(t *testing.T) {
 	says := func(r *rig, role state.Role) { r.data(peerState(role, state.UpToDate, uint8(state.Established))) }
 	answer := func(r *rig, rv state.RV) { r.control(wire.Packet{Code: wire.PStateChgReply, RetCode: int32(rv)}) }
@@ -43,8 +43,8 @@ func TestPromotionCrossesDemotion(t *testing.T) {
 	}
 }
 
-// A peer hears that applications have the device open while a Primary's engine is replaced, but not
-// before it has met us: one that is Primary by then would part from us.
+// While a Primary's engine is replaced, a peer hears that applications have the device open, but only after the
+// handshake. A peer that is Primary by then would otherwise refuse the connection.
 func TestShownWhileResuming(t *testing.T) {
 	r := newRig(t)
 	r.start(ResOpts{})
@@ -61,8 +61,8 @@ func TestShownWhileResuming(t *testing.T) {
 	}
 }
 
-// A promotion without a peer that comes to nothing leaves the data as they were, unless somebody
-// wrote, or has met us since.
+// Undoing a promotion without a peer restores the generations, unless something was written or a peer has connected
+// since.
 func TestPromotionUndone(t *testing.T) {
 	write := func(r *rig) { r.request(OpWrite, 0, 0, 4096) }
 	meet := func(r *rig) {

@@ -168,7 +168,7 @@ func (p *PeerDevice) sendState() {
 	}
 }
 
-// sendStateAs sends a P_STATE that shows the replication state conn. In a cluster our standing goes before it.
+// sendStateAs sends a P_STATE that shows the replication state conn. In a cluster our status report goes before it.
 func (p *PeerDevice) sendStateAs(conn uint8) {
 	if p.knowsRemoval {
 		return

@@ -198,9 +198,9 @@ func (d *Device) setSize(s unit.Sector) {
 	}
 }
 
-// mustClaim reports whether we have to claim new space. That is so if we grew during a handshake that found
-// equal generations, because then no node would synchronise the new space. Such a handshake makes an Outdated disk
-// UpToDate.
+// mustClaim reports whether we have to claim new space. That is so if we grew during a handshake that found equal
+// generations, because no node would synchronise the new space otherwise. Outdated disks count too, because such a
+// handshake makes them UpToDate.
 func (p *PeerDevice) mustClaim(peerRole state.Role, peerDisk state.Disk) bool {
 	said, _ := p.dev.lineage.Heard(int(p.conn.peer))
 	return p.grew && min(p.dev.shownDisk(), peerDisk) >= state.Outdated && p.gen().Bitmap == 0 &&
@@ -238,10 +238,10 @@ func (p *PeerDevice) syncGrowth(peerRole state.Role, peerDisk state.Disk) {
 	})
 }
 
-// yieldClaim drops our claim to new space that both nodes have claimed, and reports whether it did. With a
-// bitmap UUID on each side the disks would pass for equal, and no node would synchronise the space. We give
-// way only if all our bits are new space. A peer that announces no dirty bits is in the same position, and
-// then the roles and RESOLVE_CONFLICTS decide which of the two gives way.
+// yieldClaim drops our claim to new space that both nodes have claimed, and reports whether it did. With a bitmap UUID
+// on each side the disks would look equal, and no node would synchronise the space. We give way only if all our bits
+// are new space. A peer that announces no dirty bits is in the same position, and then the roles and RESOLVE_CONFLICTS
+// decide which of the two gives way.
 func (p *PeerDevice) yieldClaim(peerRole state.Role) bool {
 	d := p.dev
 	said, _ := d.lineage.Heard(int(p.conn.peer))

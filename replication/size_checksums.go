@@ -8,11 +8,11 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file has the little that the core knows of stored checksums, which belong to the shell. It stores their seal,
-// and it notices when a peer needs the room that they take. The volume never grows beyond what the shell lets the disk
-// offer, so data and checksums cannot overlap.
+// This file has the core's small part in stored checksums, which belong to the shell. The core stores their epoch in
+// the superblock, and notices when a peer needs the room that they take. The volume never grows beyond what the shell
+// lets the disk offer, so data and checksums cannot overlap.
 
-// changeSeal stores another seal, and takes what the disk offers with that seal.
+// changeChecksumEpoch stores another checksum epoch, and adopts the capacity that the disk has with it.
 func (d *Device) changeSeal(cmd *Command) {
 	k := cmd.Capacity
 	offersLess := k != nil && k.MaxSize < d.maxSize
@@ -48,8 +48,9 @@ func (d *Device) keepsRoomForSums() bool {
 	return d.c.cfg.AskSize && d.attached() && d.pinned == 0 && d.store.Seal().WantsSums() && d.maxSize < d.store.Layout().MaxData
 }
 
-// promisesRoomOfSums reports whether we offer the peer the room of our checksums too. A peer that does not know of
-// checksums would refuse a smaller disk for good. Only a new disk does that, because the volume may grow by it.
+// offersChecksumRoom reports whether the size that we offer the peer includes the room of our checksums. A peer that
+// does not know of checksums would refuse a smaller disk for good. Only a new disk makes that offer, because the volume
+// may grow by it.
 func (p *PeerDevice) promisesRoomOfSums() bool {
 	return !p.conn.knowsSums() && p.dev.keepsRoomForSums() && p.dev.hasNewDisk()
 }
@@ -62,7 +63,7 @@ func (p *PeerDevice) offer() unit.Sector {
 	return p.dev.offer()
 }
 
-// flagsAboutSums returns what P_SIZES tells the peer so that the right disk gives up its checksums.
+// checksumFlags returns the flags of a P_SIZES by which the nodes find out which disk has to give up its checksums.
 func (p *PeerDevice) flagsAboutSums() (dds uint16) {
 	d := p.dev
 	if !p.conn.knowsSums() {
@@ -81,9 +82,11 @@ func (p *PeerDevice) saysItHasSums(s *wire.Sizes) bool {
 	return p.conn.knowsSums() && s.DDSFlags&wire.DDSFHasSums != 0
 }
 
-// needsRoomOfSums reports whether the peer that has sent s needs more than our disk offers beside its checksums.
+// needsChecksumRoom reports whether the peer that has sent s needs a larger volume than our disk can hold beside its
+// checksums.
 //
-// They also go if that is not enough. The peer tries again for as long as we have them, and only then refuses us for good.
+// The checksums are given up even if their room is not enough. The peer retries for as long as we have them, and only
+// then refuses us for good.
 func (p *PeerDevice) needsRoomOfSums(s *wire.Sizes) bool {
 	d := p.dev
 	if !d.keepsRoomForSums() {
@@ -102,7 +105,7 @@ func (p *PeerDevice) needsRoomOfSums(s *wire.Sizes) bool {
 	return needed > d.maxSize && minNonZero(needed, minNonZero(d.conf.DiskSize, s.USize)) > d.maxSize
 }
 
-// giveWayForPeer asks the shell to give up the checksums, and connects anew when it has had the time for that.
+// releaseChecksumRoom asks the shell to give up the checksums, and reconnects when it has had the time for that.
 func (p *PeerDevice) giveWayForPeer(s *wire.Sizes) {
 	c, needed := p.dev.c, s.CSize
 	if p.promisesRoomOfSums() {

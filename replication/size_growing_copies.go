@@ -5,9 +5,9 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// When a volume grows, all disks but one are Inconsistent until they have the new space. They keep every
-// answered write and get each new one, so the Primary goes on counting them toward
-// quorum-minimum-redundancy. Otherwise each resize would stop the application.
+// This file keeps a resize from stopping the applications under quorum-minimum-redundancy. When a volume grows, all
+// disks but one are Inconsistent until they have the new space. They keep every answered write and get each new one, so
+// the Primary goes on counting them as copies.
 
 // noteCopiesBeforeResize remembers which peers have all data. It runs when we vote on a resize, because a
 // peer may get the commit, and say that it is Inconsistent, before we get the commit.

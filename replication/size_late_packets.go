@@ -13,7 +13,7 @@ func (p *PeerDevice) shrinksOnlyByTransaction() bool {
 }
 
 // correctLateSizes returns what a P_SIZES would have said if the peer had known of the last resize that was committed.
-// Only the peer's standing shows when it has heard of that resize, so the packets of a pair are left as they are.
+// Only the peer's status report shows when it has heard of that resize, so the packets of a pair are left as they are.
 func (p *PeerDevice) correctLateSizes(s *wire.Sizes) *wire.Sizes {
 	w := p.exchange()
 	if !p.shrinksOnlyByTransaction() || !w.hasStanding || w.agreedSize == 0 || s.CSize == 0 {

@@ -239,9 +239,9 @@ func (d *Device) growthEnded(rv state.RV, _ string) {
 	})
 }
 
-// followServers gives a volume without a disk the size of the good disks in reach. Another disk may be larger, because
-// it is new or has grown alone, and no good disk could do a write to that space. A volume does not shrink while it is in
-// use, or because a good disk has yet to hear the commit of a resize.
+// followServers gives a diskless volume the size of the UpToDate disks in reach. Another disk may be larger, because it
+// is new or has grown alone, but no UpToDate disk could do a write to that space. A volume does not shrink while it is
+// in use, or because an UpToDate disk has yet to hear the commit of a resize.
 func (d *Device) followServers() {
 	size := d.servedSize()
 	if d.disk != state.Diskless || size == 0 {
@@ -269,9 +269,9 @@ func (d *Device) fitUnusedDisk() {
 	}
 }
 
-// sizeOfUsedDisks returns the largest size among the peers whose disks are not new, or 0 if there is none. A standing from
-// the handshake does not count, because the peer may have grown since. A resize that was committed counts even if the
-// peer has not told its new size yet.
+// sizeOfUsedDisks returns the largest size among the peers whose disks are not new, or 0 if there is none. A status
+// report from the handshake does not count, because the peer may have grown since. A resize that was committed counts
+// even if the peer has not told its new size yet.
 //
 // A new disk shrinks to this size, and does not outgrow it once its resync has begun, because it would ask for blocks
 // that its source does not have. A kernel does not say that its disk is new.

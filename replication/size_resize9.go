@@ -263,10 +263,10 @@ func (c *Core) voteOnResize(d *Device) {
 	}
 }
 
-// hidesMissingDisk reports whether a disk is missing, and the initiator of the running resize cannot see that. It would
-// take our vote for a measurement of that disk, which may have no more room than it had. The disk is ours, or that of a
-// node to which we have passed the resize on. Such a node cannot speak for itself if it has removed the volume, because
-// it knows no size then. A forced resize does not care.
+// hidesMissingDisk reports whether a disk is missing, and the initiator of the running resize cannot see that. The
+// initiator would take our vote for a measurement of that disk, which may not have grown. The missing disk is ours, or
+// that of a node to which we have forwarded the resize. Such a node cannot limit the size itself if it has removed the
+// volume, because it knows no size then. The result is false for a forced resize.
 func (d *Device) hidesMissingDisk() bool {
 	t := d.c.transactions()
 	if isForced := t.Tally().Change.Resize.Flags&wire.DDSFForced != 0; isForced || d.size == 0 {

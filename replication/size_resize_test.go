@@ -44,9 +44,8 @@ func supers(t *testing.T, list []MetaIO, at uint64) (out []md.Superblock) {
 	return out
 }
 
-// Meta data that move go through DRBD's steps: a superblock at the new place that
-// counts on nothing, a fresh activity log, the bitmap, and a superblock that
-// counts on both. The old superblock is erased after the first of these steps.
+// A move of the meta data takes DRBD's steps: a superblock at the new location that relies on nothing, a fresh activity
+// log, the bitmap, and a superblock that relies on both. The old superblock is erased after the first step.
 func TestMetaDataMove(t *testing.T) {
 	r := newRig(t)
 	r.start(ResOpts{})
@@ -203,7 +202,7 @@ func TestMoveFails(t *testing.T) {
 	}
 }
 
-// A peer that resizes gets its answer when the shell has looked at our device.
+// A peer's resize is answered when the shell has measured our device.
 func TestPeerResizes(t *testing.T) {
 	r := newRig(t)
 	r.pair()
@@ -223,8 +222,7 @@ func TestPeerResizes(t *testing.T) {
 	}
 }
 
-// A volume whose block device can't grow offers no more than it has, and takes no
-// more, whoever asks; afterwards it does.
+// A volume whose block device cannot grow neither offers nor accepts a larger size. It does when it is unpinned.
 func TestPinned(t *testing.T) {
 	r := newRig(t)
 	r.pair()
@@ -248,7 +246,7 @@ func TestPinned(t *testing.T) {
 	}
 }
 
-// A Primary that keeps its size refuses, which the node that asked says.
+// A Primary that keeps its size refuses a resize, and the node that asked reports why.
 func TestPeerRefuses(t *testing.T) {
 	r := newRig(t)
 	r.pair()
@@ -288,8 +286,8 @@ func TestResizeRefused(t *testing.T) {
 	}
 }
 
-// A node that grows as it connects, to a peer of its generation, sees to it that the new
-// space is synchronised; also where fencing leaves both disks Consistent until they meet.
+// A node that grows while it connects to a peer of its generation has the new space resynced, even if fencing leaves
+// both disks Consistent until they meet.
 func TestGrownWhileConnecting(t *testing.T) {
 	for _, disk := range []state.Disk{state.UpToDate, state.Consistent} {
 		r := newRig(t)
@@ -351,8 +349,8 @@ func TestPrimaryGrowsWhileAttaching(t *testing.T) {
 	}
 }
 
-// A disk that is attached without a connection keeps its size, whatever the peer had: what is
-// new is synchronised when both grow together.
+// A disk that is attached without a connection keeps its size, whatever the peer had. The new space is resynced when
+// both grow together.
 func TestNoGrowthAlone(t *testing.T) {
 	r := newRig(t)
 	r.pair()
@@ -371,8 +369,8 @@ func TestNoGrowthAlone(t *testing.T) {
 	}
 }
 
-// The source of new space is the Primary, as both nodes saw it when one was resized: the
-// other does not become Primary, too, before its answer is here.
+// The source of new space is the node that both saw as Primary at the resize. The other node does not become Primary
+// before it has answered.
 func TestResizeAndPromotion(t *testing.T) {
 	r := newRig(t)
 	r.net.TwoPrimaries = true
@@ -390,8 +388,8 @@ func TestResizeAndPromotion(t *testing.T) {
 	}
 }
 
-// A node that hears of a resize while its promotion is on its way knows only with the answer
-// whose the new space is.
+// A node hears of a resize while its promotion is pending. Only the answer to the promotion tells it which node is the
+// source of the new space.
 func TestResizeCrossesPromotion(t *testing.T) {
 	for rv, want := range map[state.RV]state.Repl{state.SSSuccess: state.SyncSource, state.SSInTransientState: state.WFSyncUUID} {
 		r := newRig(t)
@@ -424,8 +422,8 @@ func TestNoResizeDuringPromotion(t *testing.T) {
 	}
 }
 
-// A Primary that loses its peer before that has the new space begins a generation, as without
-// a resize: the peer may go on, too, and that has to be found as split brain.
+// A Primary that loses its peer before the peer has the new space begins a generation, as it would without a resize. If
+// the peer goes on too, that must be detected as a split brain.
 func TestPeerLostWhileGrowing(t *testing.T) {
 	for grow, dirty := range map[bool]uint64{false: 0, true: rigBits / 2} {
 		r := newRig(t)
@@ -443,7 +441,7 @@ func TestPeerLostWhileGrowing(t *testing.T) {
 	}
 }
 
-// Who resized a volume is answered, also if our disk fails before the peer has answered.
+// A resize is answered even if our disk fails before the peer has answered.
 func TestDiskLostWhileGrowing(t *testing.T) {
 	r := newRig(t)
 	r.disk.DiskSize = rigSectors / 2
@@ -486,8 +484,8 @@ func TestResizeAndVerify(t *testing.T) {
 	}
 }
 
-// A source whose disk fails while it notes the sync UUID is none: the peer, which has
-// everything, has gone on without the resync of new space.
+// A node whose disk fails while it stores the sync UUID does not become the source. The peer has all data, and has gone
+// on without the resync of new space.
 func TestDiskLostBeforeResync(t *testing.T) {
 	r := newRig(t)
 	r.disk.DiskSize = rigSectors / 2
@@ -508,7 +506,7 @@ func TestDiskLostBeforeResync(t *testing.T) {
 	}
 }
 
-// A peer without a disk has no word on the size, nor has one whose disk goes before it answers.
+// A peer without a disk does not limit the size, and neither does one that loses its disk before it answers.
 func TestResizeBesideDiskless(t *testing.T) {
 	for _, lost := range []bool{false, true} {
 		r := newRig(t)

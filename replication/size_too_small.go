@@ -4,7 +4,7 @@ import "github.com/urbd/urbd/replication/state"
 
 // This file deals with a peer whose volume is too small.
 
-// misfit says why the size of a peer's volume keeps us from using it. The zero value means that the size fits.
+// sizeMismatch says why the size of a peer's volume keeps us from using it. The zero value means that the size fits.
 type misfit struct {
 	objection
 	// mayGrow is true if the peer's disk has the room, and has only missed a resize. It grows when it meets another disk.
@@ -26,8 +26,8 @@ func (p *PeerDevice) refuseSize(m misfit) {
 	p.exchange().misfit, p.peerSize = m, 0 // Its room must not limit the size that we agree on with others.
 }
 
-// endForMisfit ends the connection. An urbd node of a cluster that can grow without an administrator is tried again,
-// because the cluster has to become whole by itself (promise 3). Any other peer is given up.
+// endForSizeMismatch ends the connection. If the peer can grow without an administrator, the connection is retried,
+// because the cluster has to recover by itself (promise 3). Any other peer is given up.
 func (n *Connection) endForMisfit(m misfit) {
 	if !m.mayGrow {
 		n.giveUp(m.cause, m.why)

@@ -7,20 +7,20 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file has the core's part in making new space read as zeroes. A disk offers no room beyond the limit in its superblock,
-// and the shell raises that limit when it has zeroed more. The volume never grows beyond an offer. So the zeroes cannot meet
-// a write, and a crash leaves nothing but room that is zeroed once more.
+// This file has the core's part in making new space read as zeroes. The superblock has a limit beyond which the disk
+// offers no room, and the shell raises that limit when it has zeroed more. The volume never grows beyond an offer. So
+// zeroing cannot overwrite a write, and after a crash some room is merely zeroed again.
 
 // ResizeLater answers a resize with Command.Zeroes that has to be repeated, mostly because a disk is still being zeroed.
 const ResizeLater = state.SSConcurrentStChg
 
-// readyRoom is the part of a disk that its volume may grow over.
+// readyRoom is the part of a disk that the volume may grow into.
 type readyRoom struct {
 	limit unit.Sector // md.Superblock.RoomLimit, as it is stable. It is 0 if there is no limit.
-	// zeroedFrom is the sector from which the disk is known to be zero up to the limit. It is not stored, because without
-	// it new space is only synchronised.
+	// zeroedFrom is the sector from which the disk is known to be zero up to the limit. It is not stored, because
+	// losing it only costs a resync of the new space.
 	zeroedFrom unit.Sector
-	isZeroing  bool // The shell has said so in its answer to the resize under vote.
+	isZeroing  bool // The shell has answered the resize under vote with IsZeroing.
 }
 
 // room returns how large the volume can be on our disk now.
@@ -31,7 +31,8 @@ func (d *Device) room() unit.Sector {
 	return min(d.maxSize, d.ready.limit)
 }
 
-// unzeroedEnd returns up to where the volume would grow over what our disk holds. Beyond that the disk is or will be zeroed.
+// unzeroedEnd returns the sector up to which a growth would expose the old contents of our disk. Beyond it the disk is
+// or will be zeroed.
 func (d *Device) unzeroedEnd() unit.Sector {
 	if d.ready.limit == 0 {
 		return d.maxSize
@@ -39,8 +40,8 @@ func (d *Device) unzeroedEnd() unit.Sector {
 	return min(d.room(), d.ready.zeroedFrom)
 }
 
-// limitRoom stores another limit. Room is offered only when the limit is stable, because an attach after a crash would
-// otherwise zero what has been written there.
+// limitRoom stores another limit for the room that the disk offers. Room is offered only when the limit is stable,
+// because an attach after a crash would otherwise zero what has been written there.
 func (d *Device) limitRoom(cmd *Command) {
 	if !d.attached() {
 		d.c.reply(cmd.ID, state.SSNoLocalDisk, "")
@@ -63,14 +64,15 @@ func (d *Device) holdsRoomBack() bool {
 	return d.attached() && d.room() < minNonZero(d.maxSize, d.conf.DiskSize)
 }
 
-// needsHeldRoom reports whether the volume of the peer that has sent s has grown without us, over room that we hold back.
+// needsHeldRoom reports whether the peer that has sent s has grown its volume without us, into room that our disk does
+// not offer yet.
 func (p *PeerDevice) needsHeldRoom(s *wire.Sizes) bool {
 	d := p.dev
 	keepsSize := s.DDSFlags&wire.DDSFKeepsSize != 0 || !p.conn.knowsSums()
 	return keepsSize && d.holdsRoomBack() && s.CSize > d.room() && s.CSize <= d.maxSize
 }
 
-// releaseRoomForPeer asks the shell to offer the room as it is, and connects anew when it has had the time for that.
+// releaseRoomForPeer asks the shell to offer the room as it is, and reconnects when it has had the time for that.
 func (p *PeerDevice) releaseRoomForPeer(s *wire.Sizes) {
 	c := p.dev.c
 	c.out.Resize = append(c.out.Resize, Resize{Vol: int(p.dev.vol), Size: s.CSize, HasGrown: true})
@@ -90,8 +92,8 @@ func (d *Device) flagsOfProposal(w *proposal) uint16 {
 		flagIf[uint16](w.skipsResync, wire.DDSFNoResync|wire.DDSFIfZeroed)
 }
 
-// This part saves the resync of new space that all disks have zeroed. The initiator first proposes a resize without a resync,
-// to which only such a disk agrees. If that fails, it proposes a usual one.
+// This part skips the resync of new space that all disks have zeroed. The initiator first proposes a resize without a
+// resync, to which only a disk with zeroed room agrees. If that fails, it proposes an ordinary resize.
 
 // hasZeroedRoom reports whether all that our disk offers beyond the volume is zero.
 func (d *Device) hasZeroedRoom() bool {
@@ -113,8 +115,8 @@ func (d *Device) maySkipResync(w *proposal) bool {
 	return d.growsByTransaction()
 }
 
-// allVouchForZeroes reports whether the votes allow a resize without a resync. The yes of a node that we have no connection
-// to proves nothing, because that node may not know the question.
+// allVouchForZeroes reports whether the votes allow a resize without a resync. The yes of a node that we have no
+// connection to proves nothing, because that node may not know wire.DDSFIfZeroed.
 func (d *Device) allVouchForZeroes(votes *twopc.Message) bool {
 	known := d.c.self()
 	for _, n := range d.c.connections() {

@@ -150,8 +150,8 @@ func (c *Core) trace(cause state.Cause, why string) {
 	}
 }
 
-// noteStates records the states as administrators see them, if Config.Report asks for that. It
-// looks at all of them, so it also finds those that request does not change, such as quorum.
+// noteStates records the states as administrators see them, if Config.Report asks for that. It reads all of them, so it
+// also finds changes that request does not make, such as those of quorum.
 func (c *Core) noteStates() {
 	if !c.cfg.Report {
 		return

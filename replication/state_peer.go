@@ -37,7 +37,7 @@ func (c *Core) onState(n *Connection, p *PeerDevice, ev *Event) error {
 	if isNew(w) {
 		p.heardNew()
 		if p.dev.removing {
-			return nil // This is the peer's last word on the volume that we are removing.
+			return nil // This is the peer's last P_STATE for the volume that we are removing.
 		}
 	}
 	if p.stateIsPremature(w) {

@@ -15,7 +15,7 @@ import (
 // level 110 on, a cluster agrees on a state change by a two-phase commit (package twopc): every node says
 // whether it would make the change, and then either all nodes make it or none does.
 
-// transactions returns our twopc.Node, after updating its neighbours and its time-out.
+// transactions returns our twopc.Node, after updating its neighbours and its timeout.
 func (c *Core) transactions() *twopc.Node {
 	t := &c.nine.twoPC
 	t.Self, t.Near, t.Timeout = int(c.cfg.NodeID), c.connectedNodes(), int64(c.cfg.Options.TwoPCTimeout)*1e8
@@ -107,8 +107,8 @@ func (c *Core) mayCommit(ch *twopc.Change, v twopc.Vote) twopc.Kind {
 	return twopc.No
 }
 
-// rivalGivesWay reports whether it is settled which of two Primaries that meet has to give way. Their meeting is then no
-// reason to give up a connection, because it passes with that node's demotion (rule 28).
+// rivalGivesWay reports whether the record decides which of two Primaries that meet has to give way. Their meeting is
+// then no reason to give up a connection, because the conflict ends with that node's demotion (rule 28).
 func (c *Core) rivalGivesWay() bool { return c.mayBeUnderRecord() }
 
 // leaveRival ends the connection to a peer that has turned out to be Primary too. The peer may have been promoted

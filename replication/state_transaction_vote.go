@@ -194,7 +194,7 @@ func (n *Connection) leftPrimary(left bool) {
 	}
 	if c.isCluster() && c.countsVotes() && !n.storesPledges() {
 		for _, d := range c.vols {
-			d.place.excusedBy |= n.node() // A kernel excuses us without a pledge; see cluster.Departure.
+			d.place.excusedBy |= n.node() // A kernel excludes us without waiting for us to persist Outdated; see cluster.Departure.
 			d.askForStandings()
 		}
 	}

@@ -69,8 +69,8 @@ type DeviceStatus struct {
 	Limits      QueueLimits // The limits of the block device, from our disk and the peers'.
 	MetaLayout  md.Layout   // Where the meta data are. It is valid only while a disk is attached.
 	Unreadable  []look.Span // The ranges that the disk has failed to read, and has not read since.
-	BadPlaces   int         // At how many places the disk has failed to read within a day.
-	Rotten      []look.Span // Those of Unreadable that the disk does read, but that fail a stored checksum.
+	BadPlaces   int         // How many separate ranges the disk has failed to read within a day.
+	Rotten      []look.Span // The ranges of Unreadable that the disk does read, but that fail a stored checksum.
 }
 
 // ConnStatus is a connection in a Status.
@@ -81,7 +81,7 @@ type ConnStatus struct {
 	Role         state.Role
 	Version      uint32
 	Release      release.Level // The level of the peer's release, or 0 if the peer is DRBD.
-	AnswersLooks bool          // The peer takes part in scrubs and mends.
+	AnswersLooks bool          // The peer takes part in scrubs and repairs.
 	Congested    bool
 	APInFlight   uint64 // sectors
 	RSInFlight   uint64
@@ -108,7 +108,7 @@ type PeerDeviceStatus struct {
 	Pending    uint64
 	Finished   uint64 // How many requests have ceased to be Pending.
 	Unacked    uint64
-	OutOfSync  uint64 // The sectors that a resync owes, and OnlyFound.
+	OutOfSync  uint64 // The sectors that a resync has to copy, plus OnlyFound.
 	RSTotal    uint64 // bits at the start of the resync
 	RSLeft     uint64
 	RSFailed   uint64
@@ -124,16 +124,17 @@ type PeerDeviceStatus struct {
 	// Only a Primary that runs urbd reports this.
 	SparesUs, NeedsUs bool
 	// Found are the sectors in which a verify has found the disks to differ. OnlyFound is the part of them that no
-	// resync owes, and is 0 while a resync runs. FoundIsExposed says that the resync after a crash may copy some.
+	// resync is going to copy, and is 0 while a resync runs. FoundIsExposed says that the resync after a crash may copy
+	// some.
 	Found, OnlyFound uint64
 	FoundIsExposed   bool
 	FirstFound       look.Span // The first run of Found.
 
-	// StillCounts says that a Primary shows the absent disk as Outdated, but has not excused it from quorum.
+	// StillCounts says that a Primary shows the absent disk as Outdated, but has not excluded it from quorum.
 	StillCounts bool
 
 	// The shell fills in the next two fields. The core does not set them.
-	StandsStill int64 // For how many ns the resync or verify has not been seen to move.
+	StandsStill int64 // For how many ns the resync or verify has made no progress.
 	Degraded    bool  // This node crashed as Primary while the peer was away, and has not met it since.
 }
 
@@ -168,9 +169,9 @@ func (c *Core) Status() *Status {
 	return s
 }
 
-// reportStates ends a Ready: it lists the states that were passed through in Effects.States. A look at
-// all states would cost each request some percent, so there is none after plain reads and writes.
-// CheckInvariants makes sure that this hides no change.
+// reportStates ends a Ready: it lists the states that were passed through in Effects.States. Reading all states would
+// cost each request some percent, so that is skipped after plain reads and writes. CheckInvariants makes sure that this
+// hides no change.
 func (c *Core) reportStates() {
 	if c.report.due || len(c.out.Trace) > 0 {
 		c.followUsers()
@@ -356,7 +357,7 @@ func (s *PeerDeviceStatus) showProgress(r transfer.Progress, left uint64) {
 	s.Started, s.Paused, s.Want, s.Rate = r.Started, r.Paused, r.Want, r.Rate
 }
 
-// This part answers an administrator who asks why a resource is as it is. It only reads the core.
+// This part provides the facts with which health and may-stop explain the state of a resource. It only reads the core.
 
 // VolumeFacts are what explains the state of a volume, beyond its Status.
 type VolumeFacts struct {
@@ -381,7 +382,7 @@ type VolumeFacts struct {
 	// ConfirmedAt is when this Primary asked for its last lease, or 0. No other node is promoted within 0.9 seconds of it.
 	ConfirmedAt int64
 
-	UnzeroedEnd unit.Sector // A growth up to here would show what our disk holds.
+	UnzeroedEnd unit.Sector // A growth up to here would expose the old contents of our disk.
 
 	History   [md.HistoryUUIDs]uint64 // All of the history that the superblock has.
 	Ancestors []uint64                // The bitmap UUIDs and the history of our disk. Unused entries are included.
@@ -407,7 +408,7 @@ type PeerFacts struct {
 	NoSlot   bool        // The peer needs a bitmap slot, and none is left.
 	Decisive bool        // We have quorum, and would lose it with this peer.
 	Yielding bool        // We are the source of a resync, and hold it back in favour of applications.
-	Silent   int64       // For how many ns the peer has owed an answer that requests wait for.
+	Silent   int64       // For how many ns requests have waited for an answer of the peer.
 	InState  int64       // For how many ns the replication state has been the same.
 
 	VoteUnstored bool // The peer is a voter, and does not count because it fails to store its vote.
@@ -463,8 +464,8 @@ func (d *Device) absentDisksAreExcused() bool {
 	return !slices.ContainsFunc(d.peerDevices(), mayGoOn) && !slices.ContainsFunc(d.unconfigured(), func(node int) bool { return !d.store.Excuses(node) })
 }
 
-// mayBeBehind goes by what would keep us from being promoted. With "quorum off" nothing would, and every absent disk counts
-// that may have good data.
+// mayBeBehind reports whether another node may have completed writes that our disk lacks. It uses the conditions that
+// would refuse our promotion. With "quorum off" there are none, so every absent disk that may have good data counts.
 func (d *Device) mayBeBehind() bool {
 	c := d.c
 	followsPrimary := slices.ContainsFunc(d.peerDevices(), func(p *PeerDevice) bool { return p != nil && p.established() && p.conn.role == state.Primary })

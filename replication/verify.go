@@ -328,7 +328,8 @@ func (p *PeerDevice) skip(r *peerReq) {
 	p.unverified(r)
 }
 
-// unverified ends a request without a comparison. A single block is then done, and those of a range are asked for again.
+// unverified ends a request without a comparison. A single block then counts as done, and the blocks of a range are
+// requested again one by one.
 func (p *PeerDevice) unverified(r *peerReq) {
 	if !r.isRange() {
 		p.verified(r)
@@ -365,8 +366,8 @@ func (c *Core) onOVResult(n *Connection, p *PeerDevice, ev *Event) error {
 	return nil
 }
 
-// agrees handles a block that is the same on both nodes. Other programs than this one report a block that they have
-// skipped as equal, so only the word of a peer that keeps findings ends one, and only if it has not gone by a CRC.
+// agrees handles a block that is the same on both nodes. DRBD also reports a block that it has skipped as equal. So the
+// peer's result ends a finding only if the peer keeps findings itself, and has not compared by a CRC.
 func (p *PeerDevice) agrees(r *peerReq) {
 	if p.repl == state.VerifyS || p.conn.keepsFindings() && r.proof != byCRC {
 		p.endFindings(r.sector, r.end())

@@ -14,8 +14,9 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file keeps what a verify has found from being copied in a direction that nobody chose. The package findings
-// owns that state and explains it. Beside a peer that does not keep findings, a verify sets bits as DRBD does.
+// This file keeps the differences that a verify has found, the findings, from being copied in a direction that nobody
+// chose. A block that is left out of resyncs for that reason is called kept. Package findings owns that state and
+// explains it. With a peer that does not keep findings, a verify sets bits as DRBD does.
 
 // This part begins and ends findings.
 
@@ -71,8 +72,8 @@ func (d *Device) storeFindingsIf(changed bool) {
 	}
 }
 
-// tellThirdsOfFinding has the other disks keep a range too. Otherwise one of them could overwrite one of the two
-// versions after a crash, or be overwritten with one.
+// sendFindingToThirdNodes has the other disks keep a range out of resyncs too. Otherwise one of them could overwrite
+// one of the two versions after a crash, or be overwritten with one.
 func (p *PeerDevice) tellThirdsOfFinding(from, end unit.Sector) {
 	if !p.conn.keepsFindings() {
 		return
@@ -87,8 +88,8 @@ func (p *PeerDevice) tellThirdsOfFinding(from, end unit.Sector) {
 	}
 }
 
-// keepOnAllDisks has every disk keep a range in which a look has found a difference. foundFor names the disks with which
-// a node counts the range as found. A scrub names none, because it reports and repairs the range by itself.
+// keepOnAllDisks has every disk keep a range in which a comparison has found a difference. foundFor names the disks
+// with which a node counts the range as found. A scrub names none, because it reports and repairs the range by itself.
 func (d *Device) keepOnAllDisks(s look.Span, foundFor func(node uint8) nodes.Set) {
 	if d.store.IsOpen() {
 		d.store.Findings().Add(s.From, s.End, foundFor(d.c.cfg.NodeID), d.peersWithAllWrites(s.From, s.End, nil))
@@ -130,7 +131,7 @@ func (p *PeerDevice) endFindings(from, end unit.Sector) {
 	p.dev.storeFindingsIf(p.dev.store.Findings().Equal(from, end, int(p.conn.peer)))
 }
 
-// foundBlocks returns how many blocks differ from the peer's, and how many of them no resync owes.
+// foundBlocks returns how many blocks differ from the peer's, and how many of those have no dirty bit.
 func (p *PeerDevice) foundBlocks() (all, unmarked uint64) {
 	d := p.dev
 	if !d.store.Findings().IsWatching() || !d.store.IsOpen() || p.slot < 0 {
@@ -217,7 +218,7 @@ func (p *PeerDevice) choose(asSource bool) {
 	p.dev.store.Findings().Choose(int(p.conn.peer), asSource, !p.isInSync())
 }
 
-// markFindings makes a resync owe the blocks that differ from the peer's.
+// markFindings sets the dirty bits of the blocks that differ from the peer's, so that the next resync copies them.
 func (p *PeerDevice) markFindings() {
 	if all, _ := p.foundBlocks(); all == 0 {
 		return
@@ -236,8 +237,8 @@ func (p *PeerDevice) markChosenFindings() {
 	}
 }
 
-// giveUpFindings makes a resync owe the blocks that differ from the peer's, and no longer keeps them toward the given
-// nodes. The caller must store a state or a generation that decides the direction of that resync.
+// giveUpFindings sets the dirty bits of the blocks that differ from the peer's, and no longer keeps them out of resyncs
+// with the given nodes. The caller must store a state or a generation that decides the direction of that resync.
 func (p *PeerDevice) giveUpFindings(toward nodes.Set) {
 	p.markFindings()
 	var found []transfer.Span

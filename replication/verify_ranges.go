@@ -9,7 +9,7 @@ import (
 // This file makes a verify between two urbd nodes as fast as their disks. One request then covers a range of blocks. If
 // the range is not shown to be equal, neither node counts it, and VerifyS asks for its blocks one by one.
 
-// idOfUsedNode is the block id of a P_OV_REPLY from a node whose applications are at work. VerifyS could not know of
+// idOfUsedNode is the block id of a P_OV_REPLY from a node whose applications are active. VerifyS could not know of
 // their reads otherwise.
 const idOfUsedNode = wire.IDSyncer - 5
 

@@ -51,7 +51,7 @@ func TestVerifyS(t *testing.T) {
 	}
 }
 
-// What nobody asked for is the peer's fault; what comes after the end is not.
+// An unrequested reply is a protocol error, unless it comes after the end of the verify.
 func TestVerifyStrayReply(t *testing.T) {
 	r := verifier(t)
 	stray := wire.Packet{Code: wire.POVReply, Sector: rigSectors - 8, Size: 4096, BlockID: wire.IDSyncer, Digest: []byte{1, 2, 3, 4, 5}}
@@ -110,8 +110,8 @@ func TestVerifyStop(t *testing.T) {
 	}
 }
 
-// VerifyT digests, keeps applications off the block until the result, counts,
-// and ends on its own.
+// VerifyT digests a block, locks it against applications until the result arrives, counts the blocks, and ends by
+// itself.
 func TestVerifyT(t *testing.T) {
 	r := newRig(t)
 	r.net.VerifyAlg = "sha1"
@@ -206,7 +206,7 @@ func TestVerifyAllocatesNothing(t *testing.T) {
 	}
 }
 
-// BenchmarkVerify is a block of an online verify on both nodes.
+// BenchmarkVerify measures one block of an online verify on both nodes.
 func BenchmarkVerify(b *testing.B) {
 	v, o := verifyTwins(b)
 	b.ReportAllocs()
