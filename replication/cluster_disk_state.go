@@ -66,7 +66,7 @@ func (c *Core) restsFrom(set nodes.Set) bool {
 	return true
 }
 
-// evaluateDisk moves the disk of a Secondary between Outdated, Consistent and UpToDate (rule 21).
+// evaluateDisk moves the disk of a Secondary between Outdated, Consistent and UpToDate (rule OwnDiskState).
 func (d *Device) judgeDisk() {
 	pl := &d.place
 	from := d.source()
@@ -121,7 +121,7 @@ func (d *Device) verdict() cluster.Verdict {
 
 // primaryToFollow returns the Primary whose data our disk must match, or nil. Of two Primaries it prefers one with an
 // UpToDate disk. A diskless Primary may have taken its stamp from our disk, so equal stamps would prove nothing (rule
-// 27).
+// DualPrimaryData).
 func (d *Device) primaryToFollow() *PeerDevice {
 	if p := d.directLeader(); p != nil {
 		return p
@@ -213,11 +213,11 @@ func (d *Device) verdictAtRest() cluster.Verdict {
 	survey := cluster.Survey{Current: d.disk > state.Outdated && d.place.knownCurrent || d.seesAll(), Behind: d.awaitsKernel()}
 	for p := range d.members() {
 		if p.saysDiskHangs() {
-			continue // It may never finish its Primary's last writes, so it counts like a disk that is away (rule 40).
+			continue // It may never finish its Primary's last writes, so it counts like a disk that is away (rule HungDisk).
 		}
 		mine, theirs := p.ourStanding(), p.peerStanding()
 		if d.isRecordedSuccessor(mine.Gen, theirs.Shown) {
-			theirs.Shown = mine.Gen // Applications that wait for the record's Gen accept its Next too (rule 21).
+			theirs.Shown = mine.Gen // Applications that wait for the record's Gen accept its Next too (rule OwnDiskState).
 		}
 		switch survey.Add(&mine, &theirs, p.saysItIsInUse()) {
 		case cluster.Postpone:
@@ -283,7 +283,7 @@ func (p *PeerDevice) hasOnlyUs() bool {
 }
 
 // evaluatePeerDisk updates our state for the peer's disk, or breaks the connection if the data of the two nodes
-// conflict (rule 22).
+// conflict (rule PeerDiskState).
 func (p *PeerDevice) judgePeer() {
 	if why := p.rivals(); why != "" {
 		p.conn.connectAnew(why)
@@ -315,8 +315,8 @@ func (p *PeerDevice) view() state.Disk {
 	})
 }
 
-// behindOthers reports whether we or another peer have, or know of, a newer generation than this peer's. A disk at
-// the dead end of a fork is behind too, as long as a connected disk has the data that we remember (rule 26).
+// behindOthers reports whether we or another peer have, or know of, a newer generation than this peer's. A disk at the
+// dead end of a fork is behind too, as long as a connected disk has the data that we remember (rule CurrentVoters).
 func (p *PeerDevice) behindOthers(theirs *standing.Standing) bool {
 	if theirs.Is(standing.Follows) || p.prevails() {
 		return false

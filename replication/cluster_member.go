@@ -290,7 +290,7 @@ func (p *PeerDevice) noteWhoGivesWay(role state.Role) {
 		loser = &in.Self
 	}
 	w.losesUnasked = loser.Disk == state.Inconsistent && loser.Flags&uuid.FlagDiscardMyData == 0
-	if !w.losesUnasked { // Otherwise a third disk may have the losing generation, with answered writes (rule 26).
+	if !w.losesUnasked { // Otherwise a third disk may have the losing generation, with answered writes (rule CurrentVoters).
 		d.place.informant.Forget(w.losingGeneration)
 	}
 	winner := w.told.Current
@@ -345,7 +345,7 @@ func (d *Device) endNegotiation() {
 
 // attachAwaitsStoredDisk reports whether a consistent disk that a Primary is attaching must stay Negotiating until some
 // peer has stored that its own disk is UpToDate. Our disk is about to become Inconsistent, and a power cut before the
-// peer's store would leave no good disk (promise 3).
+// peer's store would leave no good disk (guarantee Convergence).
 //
 // An invalidate waits for the same reason, and so does the promotion of a node whose disk is consistent but not
 // UpToDate. While an invalidate waits, its disk cannot be the source for another invalidate, and its node refuses a

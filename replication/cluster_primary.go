@@ -11,9 +11,9 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file has the Primary of a cluster choose and announce the data that its applications see (rule 19). Those data
-// may be on its own disk or on a peer's. A Primary that has announced data is called a leader, and the nodes with the
-// same data follow it.
+// This file has the Primary of a cluster choose and announce the data that its applications see (rule AnnounceData).
+// Those data may be on its own disk or on a peer's. A Primary that has announced data is called a leader, and the nodes
+// with the same data follow it.
 
 // defaultAnswerTimeout is how long requests wait for a peer's status report, in ns, if the option timeout or ko-count
 // is 0.
@@ -89,7 +89,7 @@ func (d *Device) judgeOwnDisk() {
 
 // leaveUnusedGeneration takes our Inconsistent disk back from the record's Next to its Gen, if the UpToDate disks have
 // Gen. They could not be the resync source of a disk that seems newer. Nothing is lost, because no write was answered
-// in Next (rule 6).
+// in Next (rule ConfirmedWrites).
 func (d *Device) leaveUnusedGeneration() {
 	if d.disk != state.Inconsistent || !d.recorded() {
 		return
@@ -189,8 +189,8 @@ func (d *Device) goBackToRecordedGeneration() {
 }
 
 // returnToConfirmedGeneration undoes goBackToRecordedGeneration when the record has taken the withdrawn generation as
-// its Gen after all. A second Primary can cause that (rule 33). If we stayed in the earlier generation, we would refuse
-// our own disk, which may be the only current one (rule 19).
+// its Gen after all. A second Primary can cause that (rule Consent). If we stayed in the earlier generation, we would
+// refuse our own disk, which may be the only current one (rule AnnounceData).
 func (d *Device) returnToConfirmedGeneration() {
 	c := d.c
 	if d.lineage.Unseen() == 0 || !c.inUse() || !d.recorded() || d.record.rules.Newest().Gen != plainGen(d.lineage.Unseen()) {

@@ -13,8 +13,8 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file has what is special about two Primaries in a cluster (rule 27). record_two_primaries.go has what a record
-// adds to that. The servers of a diskless Primary are the peers whose disks it uses.
+// This file has what is special about two Primaries in a cluster (rule DualPrimaryData). record_two_primaries.go has
+// what a record adds to that. The servers of a diskless Primary are the peers whose disks it uses.
 //
 // Each node counts the writes of the two in an order of its own, so equal stamps need not mean equal data:
 //
@@ -149,7 +149,7 @@ const stampLeap = 1 << 44
 // leapPastOtherWriter advances our stamp by stampLeap when another Primary has stopped writing. Our followers have
 // counted the writes of both Primaries, and take our count from now on. Without an UpToDate disk we may have counted
 // only our own writes. The followers' count would then go back, and their old status reports would claim positions that
-// are given to new writes (rule 27).
+// are given to new writes (rule DualPrimaryData).
 func (d *Device) leapPastOtherWriter() {
 	if pl := &d.place; pl.undercounts && pl.leads && pl.writers == 0 {
 		pl.stamp.At += stampLeap

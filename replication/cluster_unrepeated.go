@@ -10,9 +10,9 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file decides whether equal stamps prove two disks equal while there are two Primaries (rule 27). Each node
-// counts the writes of the two in an order of its own, so equal counts can hide a write that one disk lacks. We
-// therefore list the writes that a peer has missed within our generation, until their Primary has repeated them. A
+// This file decides whether equal stamps prove two disks equal while there are two Primaries (rule DualPrimaryData).
+// Each node counts the writes of the two in an order of its own, so equal counts can hide a write that one disk lacks.
+// We therefore list the writes that a peer has missed within our generation, until their Primary has repeated them. A
 // write that has lost a conflict is always repeated.
 
 // mostUnrepeated limits the list of writes that a peer has missed. If the peer misses more, it counts as lacking a

@@ -279,8 +279,8 @@ func (d *Device) adminNewCurrent(cmd *Command) {
 		}
 	}
 	if d.recorded() && !cmd.ClearBitmap {
-		// No disk may take a generation that the record has not agreed on (rule 5). A Primary begins one as soon as it
-		// has quorum, and every promotion begins one.
+		// No disk may take a generation that the record has not agreed on (rule AgreeFirst). A Primary begins one as
+		// soon as it has quorum, and every promotion begins one.
 		if d.place.leads {
 			d.lineage.AdminAsked()
 		}

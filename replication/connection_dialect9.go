@@ -92,7 +92,7 @@ func (n *Connection) word(w wire.StateWord) wire.StateWord {
 // transaction reaches the peer by this connection yet.
 //
 // So the peer cannot vote on a disconnect, which then ends the connection as if it had broken. The peer would otherwise
-// be excluded from quorum without having persisted Outdated (rule 24), and two partitions could have quorum.
+// be excluded from quorum without having persisted Outdated (rule QuorumCount), and two partitions could have quorum.
 func (n *Connection) isJoining() bool { return n.usable() && n.usesTransactions() && !n.link.joined }
 
 // connectedNodes returns the nodes that we are connected to, with a committed connect transaction.

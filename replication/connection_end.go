@@ -171,9 +171,9 @@ func (c *Core) onConnDown(ev *Event) {
 // replacedPause is how long a replaced Primary begins no connection after a handshake has failed, in ns.
 const replacedPause = 5e9
 
-// pauseAsReplacedPrimary keeps us from connecting to any peer for a while, or until we are demoted. Each handshake is
-// a transaction of the whole cluster, and ours fail as long as we are Primary. Without a pause they could keep the
-// other nodes from being promoted or demoted (rule 28).
+// pauseAsReplacedPrimary keeps us from connecting to any peer for a while, or until we are demoted. Each handshake is a
+// transaction of the whole cluster, and ours fail as long as we are Primary. Without a pause they could keep the other
+// nodes from being promoted or demoted (rule KeepConnecting).
 func (c *Core) pauseAsReplacedPrimary() {
 	c.connectPauses++
 	c.whenOrAt(c.now+replacedPause, func() bool { return !c.isReplaced() }, func() {

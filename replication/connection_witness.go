@@ -134,7 +134,7 @@ func (p *PeerDevice) takeWitnessReport(r record.Report) error {
 		return errors.New("it tells of a term after which there might be no further one")
 	}
 	r.Claims, r.StartsOver, r.Ticks = 0, false, 0
-	r.Mesh &= p.dev.configuredNodes() // With a node that only a peer knows, disksDecide would be false (rule 26).
+	r.Mesh &= p.dev.configuredNodes() // With a node that only a peer knows, disksDecide would be false (rule CurrentVoters).
 	p.exchange().reports.held = &r
 	p.hearHeldReport()
 	return nil

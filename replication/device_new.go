@@ -40,8 +40,8 @@ func (d *Device) awaitsFirstAnswer() bool {
 // asksForPeersData reports whether a Primary is still finding out which data its peers have of a new volume.
 //
 // The attach of a disk with data waits for that, so that a Primary serves no disk which it has not compared with those
-// of its connected peers. Without a record that would be a stale read, and then a split brain. Under a record rule 7
-// forbids both, and the wait only keeps up the connections that the other volumes need.
+// of its connected peers. Without a record that would be a stale read, and then a split brain. Under a record rule
+// CurrentData forbids both, and the wait only keeps up the connections that the other volumes need.
 func (d *Device) asksForPeersData() bool {
 	return d.awaitsFirstAnswer() || d.c.now < d.answersDue && d.place.awaitsFollowers
 }
@@ -203,8 +203,8 @@ func (d *Device) hasQuorateSibling() bool {
 
 // isAside reports whether the volume has no quorum, while the resource goes on without it.
 //
-// Such a volume begins no generation (rule 20). An attempt would wait for a record that cannot be committed, and would
-// hold up a demotion.
+// Such a volume begins no generation (rule NewGeneration). An attempt would wait for a record that cannot be committed,
+// and would hold up a demotion.
 func (d *Device) isAside() bool { return d.place.aside && d.c.countsVotes() }
 
 // lackedByConnectedPeer reports whether a peer is connected that does not have the volume.

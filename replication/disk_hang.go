@@ -10,8 +10,8 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file drops a disk that hangs (rule 40). Each node with a record monitors its own disk, and says in its status
-// report when the disk has completed nothing for a while. Only the Primary acts on that, so two disks that hang
+// This file drops a disk that hangs (rule HungDisk). Each node with a record monitors its own disk, and says in its
+// status report when the disk has completed nothing for a while. Only the Primary acts on that, so two disks that hang
 // together cannot both be given up.
 //
 // The invariant: a disk is dropped after hangTimeout only if something has waited for it all that time, and it has done

@@ -14,7 +14,7 @@ import (
 //
 // On a single machine a power cut ends the applications together with the cache. A Primary without a good disk outlives
 // the caches that hold its writes, and goes on when a disk is back. It no longer has the data of those writes, so it
-// cannot repeat them. It can only tell the applications, by failing their flushes (rule 34):
+// cannot repeat them. It can only tell the applications, by failing their flushes (rule LostCache):
 //
 //   - The Primary notes each disk that it loses while that disk has answered writes which are not yet stable. It drops
 //     the note when a later flush has succeeded, or when the disk is UpToDate again. Such a disk has been flushed,
@@ -29,7 +29,8 @@ import (
 //     gives way to a peer that has counted every write. Until the node is Primary again it has announced no data, so
 //     a suspect disk keeps its note for that time, even if it is UpToDate.
 //
-// A disk may also lose its cache while its node runs on. So a failed flush counts as a power cut of it (rule 36):
+// A disk may also lose its cache while its node runs on. So a failed flush counts as a power cut of it (rule
+// FailedFlush):
 //
 //   - All later flushes count as failed, and so do the reads that are still in flight. A later flush may complete
 //     first, so a flush succeeds only when all earlier ones have.
@@ -78,7 +79,7 @@ func (d *Device) flushResult(errno int32) int32 {
 	if errno == 0 && !d.cache.failed {
 		return 0
 	}
-	d.cache.failed = true // A failed flush counts as a power cut of this disk (rule 36).
+	d.cache.failed = true // A failed flush counts as a power cut of this disk (rule FailedFlush).
 	d.setCacheKept(false)
 	if d.c.inUse() && !d.cache.empty() {
 		d.addUnstable(d.c.self())
@@ -96,7 +97,7 @@ func (d *Device) shellsFlushFailed() {
 }
 
 // readResult takes the errno of a read of our disk, and returns the errno that counts. A read that ends after a failed
-// flush may have found the data from before the lost writes (rule 36).
+// flush may have found the data from before the lost writes (rule FailedFlush).
 func (d *Device) readResult(errno int32) int32 {
 	if d.cache.failed {
 		return cmp.Or(errno, errIO)

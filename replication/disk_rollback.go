@@ -13,8 +13,8 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file detects a disk that was rolled back ("set back") to an older image (rule 35). Such a disk lacks writes for
-// which it has no bit and no extent in its activity log, and it may still have the present generation.
+// This file detects a disk that was rolled back ("set back") to an older image (rule DiskRollback). Such a disk lacks
+// writes for which it has no bit and no extent in its activity log, and it may still have the present generation.
 //
 // No write reaches a new extent without a transaction of the activity log. So each disk numbers its transactions, and
 // its peers remember the highest AL sequence number that they have seen: the high-water mark. A disk that shows a lower

@@ -8,9 +8,9 @@ import (
 )
 
 // This file handles a disk whose AL sequence number is below the high-water mark that its own node has stored for it
-// (rule 35). That disk was restored without its machine, and is called suspect. It may be the only disk that was
-// restored, and then lacks writes that the others have. Or an administrator has rolled back all disks, and wants the
-// old data. Only the other disks show which is the case, so the disk is not used before it has met them.
+// (rule DiskRollback). That disk was restored without its machine, and is called suspect. It may be the only disk that
+// was restored, and then lacks writes that the others have. Or an administrator has rolled back all disks, and wants
+// the old data. Only the other disks show which is the case, so the disk is not used before it has met them.
 
 // ownDiskVerdict is the result of checking our own disk against its stored high-water mark at the attach.
 type ownDiskVerdict uint8

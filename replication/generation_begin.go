@@ -11,8 +11,8 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file begins the generations of a cluster (rule 20). Before a Primary answers a write that some node does not
-// get, it begins a new generation, and waits until all followers have that generation on disk.
+// This file begins the generations of a cluster (rule NewGeneration). Before a Primary answers a write that some node
+// does not get, it begins a new generation, and waits until all followers have that generation on disk.
 // generation.Tracker.NextStep decides each step.
 
 // beginGenerationIfDue starts a new generation if one is due, and reports whether a generation is being begun, by this

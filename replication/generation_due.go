@@ -8,8 +8,8 @@ import (
 // This file decides whether and when the Primary of a cluster needs a new generation. generation_begin.go carries that
 // out.
 
-// noteIfLeftOut makes a generation due if the peer's disk has our generation and does not get our writes (rule 20).
-// A third node may have given it that generation, so none of our own states need have changed.
+// noteIfLeftOut makes a generation due if the peer's disk has our generation and does not get our writes (rule
+// NewGeneration). A third node may have given it that generation, so none of our own states need have changed.
 func (p *PeerDevice) noteIfLeftOut() {
 	d, pl, w := p.dev, &p.dev.place, p.exchange()
 	answersWrites := pl.leads && !pl.awaitsFollowers && !d.lineage.IsBeginning()

@@ -10,7 +10,7 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file keeps a quorum from using old data (rule 26).
+// This file keeps a quorum from using old data (rule CurrentVoters).
 //
 // A Primary's quorum may rest on nodes that do not get its writes: tie-breakers, nodes whose disk is detached, and
 // targets of a resync. Such a node could give its next vote to a disk that lacks those writes. So every node remembers
@@ -155,8 +155,8 @@ func (p *PeerDevice) supersededGeneration() uint64 {
 }
 
 // knowsOfNewer reports whether we or a peer know that the cluster has gone on from gen. The record always decides (rule
-// 7). What a voter remembers does not count while all disks are connected and can be compared, because an administrator
-// may have discarded the newer data.
+// CurrentData). What a voter remembers does not count while all disks are connected and can be compared, because an
+// administrator may have discarded the newer data.
 func (d *Device) knowsOfNewer(gen uint64) bool {
 	if !d.isCurrent(gen) {
 		return true
@@ -185,7 +185,8 @@ func (d *Device) overtaken() bool {
 func (d *Device) isDeadEnd(gen uint64) bool { return !d.recorded() && d.place.informant.IsSibling(gen) }
 
 // reachesRememberedData reports whether a peer's consistent disk has the generation that we remember, or a later one.
-// No administrator has discarded those data then, so a dead end stays one even if all disks are connected (rule 26).
+// No administrator has discarded those data then, so a dead end stays one even if all disks are connected (rule
+// CurrentVoters).
 func (d *Device) reachesRememberedData() bool {
 	return d.anyMember(func(p *PeerDevice) bool {
 		theirs, said := p.peerStanding(), p.exchange().said

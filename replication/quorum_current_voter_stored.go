@@ -11,7 +11,7 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file stores the newest generation that a voter knows, while the volume has no record (rule 26).
+// This file stores the newest generation that a voter knows, while the volume has no record (rule CurrentVoters).
 //
 // The invariant is that every quorum has a node which knows the generation of the last answered write. Any two quorums
 // have a node in common, but that node may have been restarted in between. It cannot rely on its disk to remember,

@@ -113,9 +113,9 @@ func (d *Device) quorateBy(votes []quorum.Vote) bool {
 }
 
 // keepsQuorumInTie reports whether the volume has a quorum that tie-breakers may keep for it. DRBD's count takes an
-// earlier quorum for proof that the remaining disks are current. That is not so on a Secondary without a disk, which may
-// have its quorum from two disks that were never compared. Such a node needs a good disk in reach that has quorum
-// itself, unless a record says which disks are current (rule 26).
+// earlier quorum for proof that the remaining disks are current. That is not so on a Secondary without a disk, which
+// may have its quorum from two disks that were never compared. Such a node needs a good disk in reach that has quorum
+// itself, unless a record says which disks are current (rule CurrentVoters).
 func (d *Device) keepsQuorumInTie() bool {
 	knowsCurrentData := d.recorded() || d.disk >= state.Inconsistent || d.c.inUse()
 	isQuorateDisk := func(p *PeerDevice) bool { return p.disk == state.UpToDate && p.exchange().quorate }
@@ -246,8 +246,8 @@ type pledge struct {
 }
 
 // persistOutdated stores that our disks are not UpToDate, and then votes yes on the disconnect from the peer (rule
-// 24a). The vote also waits for the peer to echo our status report. The peer then knows of any disk that was lost
-// before it could store Outdated, and does not exclude that disk. If a disk hangs we vote no, well before the
+// PersistOutdated). The vote also waits for the peer to echo our status report. The peer then knows of any disk that
+// was lost before it could store Outdated, and does not exclude that disk. If a disk hangs we vote no, well before the
 // transaction would time out.
 func (n *Connection) pledgeOutdated(id twopc.ID) {
 	c := n.c
@@ -285,7 +285,8 @@ func (n *Connection) pledgeOutdated(id twopc.ID) {
 // is a Secondary, and we have a good disk. A Secondary demands that only of disks that lack data, so it has gone by an
 // old status report.
 //
-// We refuse, because our disk may be the only current one (promise 3). The peer then asks again without that demand.
+// We refuse, because our disk may be the only current one (guarantee Convergence). The peer then asks again without
+// that demand.
 func (n *Connection) mistakesUsForOld() bool {
 	isGood := func(p *PeerDevice) bool { return p.dev.disk > state.Outdated }
 	return n.role == state.Secondary && n.storesPledges() && n.anyPeerDevice(isGood)
@@ -325,9 +326,9 @@ func (p *PeerDevice) keepPledge() {
 	}
 }
 
-// staysExcluded reports whether our disk must stay Outdated, even if a diskless Primary wants to use it (rule 24d).
-// That Primary may have been replaced by the node that has excluded us. A peer's disk counts as UpToDate only if the
-// peer has said so since our exclusion, because that disk may have been excluded too.
+// staysExcluded reports whether our disk must stay Outdated, even if a diskless Primary wants to use it (rule
+// StayOutdated). That Primary may have been replaced by the node that has excluded us. A peer's disk counts as UpToDate
+// only if the peer has said so since our exclusion, because that disk may have been excluded too.
 func (d *Device) staysExcused() bool {
 	if d.disk != state.Outdated || d.place.excusedBy == 0 || d.seesAll() {
 		return false
@@ -357,9 +358,9 @@ func (p *PeerDevice) leftOutdated(m *peerDeviceChange) bool {
 	}.Excuses()
 }
 
-// reviewExclusions ends all exclusions while a node is away that may have an UpToDate disk (rule 24b). If those absent
-// nodes are known to lack quorum, the formerly excluded ones count as lacking quorum too. Under a fencing policy the
-// handler fences each node that is lost, so the exclusions stay.
+// reviewExclusions ends all exclusions while a node is away that may have an UpToDate disk (rule EndExclusions). If
+// those absent nodes are known to lack quorum, the formerly excluded ones count as lacking quorum too. Under a fencing
+// policy the handler fences each node that is lost, so the exclusions stay.
 func (d *Device) reviewExcuses() {
 	away, quorumless := false, true
 	for _, p := range d.peerDevices() {
@@ -390,15 +391,15 @@ func (p *PeerDevice) mayHaveData() bool {
 	return !p.client() && (p.conn.link.met || p.dev.hasMetDiskOf(int(p.conn.peer)))
 }
 
-// endExcusesInReach ends the exclusions of nodes that the cluster reaches by way of others (rule 24b). Only while we
-// are the one Primary do such nodes stay Outdated, because they know that they miss our writes.
+// endExcusesInReach ends the exclusions of nodes that the cluster reaches by way of others (rule EndExclusions). Only
+// while we are the one Primary do such nodes stay Outdated, because they know that they miss our writes.
 func (c *Core) endExcusesInReach(reached nodes.Set) {
 	if !c.countsVotes() || c.cluster.knownPrimaries == c.self() {
 		return
 	}
 	for _, n := range c.connections() {
 		if n != nil && n.usable() {
-			reached &^= n.node() // This node is connecting to us directly, so rule 24c applies instead.
+			reached &^= n.node() // This node is connecting to us directly, so rule ClearBeforeConnect applies instead.
 		}
 	}
 	ended := false
@@ -429,7 +430,7 @@ func (d *Device) endExcuses(set nodes.Set) (ended bool) {
 	return ended
 }
 
-// exclusionIsStored reports whether our meta data would still exclude the peer after a crash (rule 24c).
+// exclusionIsStored reports whether our meta data would still exclude the peer after a crash (rule ClearBeforeConnect).
 func (p *PeerDevice) excuseIsStored() bool {
 	d := p.dev
 	return (d.c.countsVotes() || p.conn.obeysPairRule()) && d.attached() && d.store.MayHaveExcused()&p.conn.node() != 0

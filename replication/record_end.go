@@ -9,7 +9,7 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file ends a volume's record (rule 15). Package record decides when, and this file gives it the facts.
+// This file ends a volume's record (rule EndOfRecord). Package record decides when, and this file gives it the facts.
 
 // endTexts has what the log says for each reason. recordObstacle has the texts for record.Obstacle.
 var endTexts = map[record.Reason]string{
@@ -17,7 +17,7 @@ var endTexts = map[record.Reason]string{
 	record.SetBack: "all its disks are connected, and all were set back alike or have new meta data",
 }
 
-// endRecordIfDue ends the record if rule 15 has a reason for that.
+// endRecordIfDue ends the record if rule EndOfRecord has a reason for that.
 func (d *Device) endRecordIfDue() {
 	l := &d.record
 	if !l.rules.InForce() {

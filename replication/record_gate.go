@@ -56,8 +56,8 @@ func (d *Device) recordVerdict() recordVerdict {
 }
 
 // stepsAside reports whether this node could not win a term, because it cannot store its vote. It then reports that it
-// has no quorum, so that nobody waits for it (rule 41). A Primary that has won its term goes on with the votes of
-// others.
+// has no quorum, so that nobody waits for it (rule StepAside). A Primary that has won its term goes on with the votes
+// of others.
 func (d *Device) stepsAside() bool {
 	l := &d.record
 	return !l.rules.Elected() && (l.rules.Broken() || l.rules.Storing() && d.c.now >= l.storingSince+voteStorePatience)
@@ -101,7 +101,7 @@ func (d *Device) wasReplaced() bool {
 	return d.c.inUse() && d.record.rules.Replaced() && !d.record.added
 }
 
-// isCurrent reports whether the record allows a Primary to use data of the given generation (rule 7).
+// isCurrent reports whether the record allows a Primary to use data of the given generation (rule CurrentData).
 func (d *Device) isCurrent(gen uint64) bool {
 	rules := &d.record.rules
 	if !d.recorded() || rules.IsCurrent(plainGen(gen), false) {
@@ -121,7 +121,7 @@ func (p *PeerDevice) hasCurrentData() bool {
 	return theirs.Disk >= state.Consistent && p.dev.isCurrent(theirs.Gen)
 }
 
-// isRecordedSuccessor reports whether the record names gen as the generation after parent (rule 5). It may
+// isRecordedSuccessor reports whether the record names gen as the generation after parent (rule AgreeFirst). It may
 // have been drawn by an earlier Primary than the one that begins it.
 func (d *Device) isRecordedSuccessor(gen, parent uint64) bool {
 	r := d.record.rules.Newest()
@@ -137,19 +137,20 @@ func (d *Device) successor() uint64 {
 	return 0
 }
 
-// awaitsSuccessor reports whether a new generation has to wait until a committed record names it as Next (rule 5).
+// awaitsSuccessor reports whether a new generation has to wait until a committed record names it as Next (rule
+// AgreeFirst).
 func (d *Device) awaitsSuccessor() bool {
 	return d.recorded() && d.place.leads && d.mayGoOnAlone() && d.successor() == 0
 }
 
-// awaitsConfirmation reports whether a new generation has to wait until a record names it (rule 6).
+// awaitsConfirmation reports whether a new generation has to wait until a record names it (rule ConfirmedWrites).
 func (d *Device) awaitsConfirmation() bool {
 	return d.recorded() && d.place.leads && d.mayGoOnAlone() && !d.record.rules.Confirms(plainGen(d.lineage.Exposed()))
 }
 
 // finishInterruptedGeneration takes a Primary's good disk to the record's Next, if a connecting peer is there already.
-// No write was answered in Next (rule 6), so that peer only seems to have newer data. The Primary cannot leave this to
-// takeUpSuccessor, because it may need that very peer for its quorum.
+// No write was answered in Next (rule ConfirmedWrites), so that peer only seems to have newer data. The Primary cannot
+// leave this to takeUpSuccessor, because it may need that very peer for its quorum.
 func (p *PeerDevice) finishInterruptedGeneration() {
 	d, c, said := p.dev, p.dev.c, p.exchange().said
 	if !c.inUse() || said == nil || d.disk != state.UpToDate || d.wasReplaced() || !d.lineage.MayExpose(d.lineage.Current()) {
@@ -180,8 +181,8 @@ func (d *Device) hasDataToServe() bool {
 	return d.place.leads && d.record.rules.Elected() && d.isCurrent(d.lineage.Exposed())
 }
 
-// switchToCurrentData gives up an old disk that was attached to a new volume of a Primary, if a connecting peer has
-// the current data. Rule 7 has kept that disk from the applications, so they do not notice the change. It reports
+// switchToCurrentData gives up an old disk that was attached to a new volume of a Primary, if a connecting peer has the
+// current data. Rule CurrentData has kept that disk from the applications, so they do not notice the change. It reports
 // whether it has done so.
 func (p *PeerDevice) switchToCurrentData() bool {
 	d, theirs := p.dev, p.peerStanding()
@@ -231,7 +232,7 @@ func (d *Device) consultRecord(r *Request) (waits bool) {
 			c.markRulesDue()
 			d.pingMembers(c.witnesses().If(d.serversAreTogether()))
 		}
-		hasOldData := l.unserved && !d.isCurrent(d.lineage.Exposed()) // No promotion has checked this volume for rule 7.
+		hasOldData := l.unserved && !d.isCurrent(d.lineage.Exposed()) // No promotion has checked this volume for rule CurrentData.
 		return (hasOldData || !l.rules.MayRead(r.start)) && !c.noQuorum && d.hasData()
 	}
 	if c.cluster.rulesDue {
@@ -267,7 +268,7 @@ func (c *Core) afterVotesAreStored(then func()) {
 }
 
 // spareVoters returns the voters that the next records are to drop: those that have been forgotten, and those that a
-// Primary must be able to do without (rule 25).
+// Primary must be able to do without (rule SpareVoters).
 func (d *Device) spareVoters(f *record.Facts) nodes.Set {
 	voters := d.record.rules.Newest().Voters
 	forgotten := voters&^(f.Disks|f.TieBreakers) | d.dismissedVoters(f)
@@ -298,11 +299,10 @@ func (d *Device) quorateWithout(leaving, staying nodes.Set) bool {
 // voteStorePatience is how long a command waits for the voters to store their votes, in nanoseconds.
 const voteStorePatience = 10e9
 
-// dropsVoters reports whether we take voters out of the record, if necessary, before the request w ends this
-// connection (rule 25). A Primary drops voters. So does the last node with a disk when an administrator separates
-// it from a node without a disk, because DRBD then lets that disk go on alone. That last node drops no voter if
-// either of the two nodes is going down: after a cluster has been shut down, any majority must be able to start it
-// again.
+// dropsVoters reports whether we take voters out of the record, if necessary, before the request w ends this connection
+// (rule SpareVoters). A Primary drops voters. So does the last node with a disk when an administrator separates it from
+// a node without a disk, because DRBD then lets that disk go on alone. That last node drops no voter if either of the
+// two nodes is going down: after a cluster has been shut down, any majority must be able to start it again.
 func (n *Connection) dropsVoters(w twopc.Request) bool {
 	c := n.c
 	notLastDisk := func(p *PeerDevice) bool {
@@ -338,8 +338,8 @@ func (n *Connection) prepareLeave(w twopc.Request, then func()) {
 }
 
 // joiningPrimary returns the connection to a Primary that we follow already, although its connect transaction has not
-// been committed, or nil. No other node can be elected with us then, and a candidate would hold up that transaction.
-// So we neither agree to a promotion nor wait for our own (rule 28).
+// been committed, or nil. No other node can be elected with us then, and a candidate would hold up that transaction. So
+// we neither agree to a promotion nor wait for our own (rule KeepConnecting).
 func (c *Core) joiningPrimary() *Connection {
 	for _, n := range c.connections() {
 		follows := func(d *Device) bool { return d.recorded() && d.record.rules.Follows(int(n.peer)) }
@@ -350,8 +350,8 @@ func (c *Core) joiningPrimary() *Connection {
 	return nil
 }
 
-// elect runs this node's election for a new term in each volume's record, after the cluster has agreed to its
-// promotion (rule 3). It calls then when the elections are won, cannot be won, or have timed out.
+// elect runs this node's election for a new term in each volume's record, after the cluster has agreed to its promotion
+// (rule Election). It calls then when the elections are won, cannot be won, or have timed out.
 func (c *Core) elect(then func()) {
 	if !c.hasRecord() {
 		then()

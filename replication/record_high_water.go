@@ -11,9 +11,9 @@ import (
 )
 
 // This file stores the high-water marks of all votes and disks, so that a restored snapshot is detected even after all
-// nodes have lost power (rules 35 and 42). It also advances the vote's counter and the disk's AL sequence number
-// periodically while the volume is written, which is called a tick. No request and no record waits for any of this, and
-// a store that fails costs no quorum.
+// nodes have lost power (rules DiskRollback and VoteCounter). It also advances the vote's counter and the disk's AL
+// sequence number periodically while the volume is written, which is called a tick. No request and no record waits for
+// any of this, and a store that fails costs no quorum.
 
 // These times are in nanoseconds.
 const (

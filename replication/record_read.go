@@ -5,12 +5,14 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file keeps a Secondary from answering a read with stale data (rule 38). It works like Raft's ReadIndex.
+// This file keeps a Secondary from answering a read with stale data (rule SecondaryReads). It works like Raft's
+// ReadIndex.
 //
-// A write that our data lack is answered only in a generation that a majority of the voters has stored (rule 6). So a
-// read waits for a round of status reports from a majority, which must begin after the read has arrived. A peer's vote
-// report precedes its status report, and makes our data Outdated if they are old. No voter grants a lease by its
-// answer, so no promotion is delayed. All reads that arrive while one round is under way share the next one.
+// A write that our data lack is answered only in a generation that a majority of the voters has stored (rule
+// ConfirmedWrites). So a read waits for a round of status reports from a majority, which must begin after the read has
+// arrived. A peer's vote report precedes its status report, and makes our data Outdated if they are old. No voter
+// grants a lease by its answer, so no promotion is delayed. All reads that arrive while one round is under way share
+// the next one.
 
 // readConfirmation counts the rounds that were begun and completed for a Secondary's reads. Request.readRound is the
 // round that a read waits for.

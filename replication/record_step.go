@@ -247,7 +247,7 @@ func (d *Device) stepRecord() {
 		}
 	}
 	d.traceLostVote()
-	// A new daemon may count as replaced only for a moment, by a promotion that is then withdrawn (rule 18).
+	// A new daemon may count as replaced only for a moment, by a promotion that is then withdrawn (rule Withdrawal).
 	l.added = l.added && c.inUse() && !l.rules.Elected() && (c.resuming || !c.isReplaced())
 	d.endRecordIfDue()
 	for {
@@ -271,7 +271,7 @@ func (d *Device) stepRecord() {
 		c.followQuorum()
 		c.markRulesDue()
 	}
-	// A peer's report is enough, because the handshake may be unable to end while we are Primary (rule 28).
+	// A peer's report is enough, because the handshake may be unable to end while we are Primary (rule KeepConnecting).
 	givesWay := l.verdict.replaced && c.cfg.Options.ForceSecondary && (c.waitsAsPrimary() || c.failIO) && l.rules.Heard() != 0
 	if givesWay && !l.givesWay {
 		c.out.Trace = append(c.out.Trace, Transition{Kind: StOutrun, Vol: -1, Conn: -1, Why: "on-suspended-primary-outdated"})

@@ -11,8 +11,9 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file implements allow-two-primaries under a record (rules 29, 30, 31, 32 and 33). The option alone allows
-// nothing then: two Primaries meet only if the record names both. Each is called the other's partner.
+// This file implements allow-two-primaries under a record (rules SecondPrimary, Separation, SecondLoyalty, SecondLease
+// and Consent). The option alone allows nothing then: two Primaries meet only if the record names both. Each is called
+// the other's partner.
 
 // hasRecord reports whether some volume goes by a record.
 func (c *Core) hasRecord() bool { return slices.ContainsFunc(c.vols, (*Device).recorded) }
@@ -93,7 +94,7 @@ func (d *Device) blockedPartner() *PeerDevice {
 }
 
 // leaveBlockedPartner ends the connection to the Primary that blockedPartner returns, after blockingPatience. That
-// Primary then goes on without us (rule 30), and may itself begin the generation that it was waiting for.
+// Primary then goes on without us (rule Separation), and may itself begin the generation that it was waiting for.
 func (d *Device) leaveBlockedPartner() {
 	c, l := d.c, &d.record
 	switch p := d.blockedPartner(); {
@@ -109,13 +110,13 @@ func (d *Device) leaveBlockedPartner() {
 
 // recordAllowsWrite reports whether the Primary may begin a write now.
 func (d *Device) recordAllowsWrite() bool {
-	receivers := d.memberSet() &^ d.c.witnesses() // A witness acknowledges no write, so no write waits for it (rule 8).
+	receivers := d.memberSet() &^ d.c.witnesses() // A witness acknowledges no write, so no write waits for it (rule Loyalty).
 	return !d.anyMember((*PeerDevice).owesPartnersWrites) && d.record.rules.MayWrite(plainGen(d.lineage.Exposed()), receivers)
 }
 
 // owesPartnersWrites reports whether we have gone on without our partner, and the peer has yet to finish that partner's
-// last writes. They could overwrite a later write of ours, so our writes wait (rule 30). A disk that is Consistent or
-// Outdated gets none of our writes, and is left behind like one that is not connected.
+// last writes. They could overwrite a later write of ours, so our writes wait (rule Separation). A disk that is
+// Consistent or Outdated gets none of our writes, and is left behind like one that is not connected.
 func (p *PeerDevice) owesPartnersWrites() bool {
 	getsOurWrites := p.disk != state.Consistent && p.disk != state.Outdated
 	return p.dev.record.rules.Newest().Pairing == record.Apart && getsOurWrites && p.servesAnother()

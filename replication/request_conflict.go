@@ -260,8 +260,8 @@ func (r *Request) mustEndFirst() bool {
 // that is under way, and fails at its end.
 //
 // Without that repetition, which a forced demotion does not stop either, disks with equal stamps would differ without a
-// bit (invariants 1 and 3). The write fails even if quorum is back by then, because no generation has begun for it
-// (invariant 2).
+// bit (invariants DirtyBits and StampOrder). The write fails even if quorum is back by then, because no generation has
+// begun for it (invariant CompleteGeneration).
 func (r *Request) failsForQuorum() bool { return r.dev.c.failsWithoutQuorum() && !r.ahead }
 
 // markUnrepeated sets the bits of a write that lost a conflict and fails before it was tried again.

@@ -249,11 +249,11 @@ func (c *Core) complete(r *Request) bool {
 // gets no writes, so a write that it has done must date from before it was detached.
 //
 // Such a write does not count as completed without our disk. We would otherwise refuse that disk at its next attach,
-// although it may be the only whole one, as during a resize (promise 3).
+// although it may be the only whole one, as during a resize (guarantee Convergence).
 func (r *Request) isOnLostDisk() bool { return r.local&localOK != 0 && r.dev.disk <= state.Negotiating }
 
-// isLackedByGoodDisk reports whether a disk is UpToDate although it has not done the write. The write must then
-// be repeated before it is answered, because the new generation has not left that disk behind (rule 20). This
+// isLackedByGoodDisk reports whether a disk is UpToDate although it has not done the write. The write must then be
+// repeated before it is answered, because the new generation has not left that disk behind (rule NewGeneration). This
 // happens if two Primaries lose each other and meet again while the write waits for that generation.
 func (r *Request) isLackedByGoodDisk() bool {
 	lacks := func(p *PeerDevice) bool {
@@ -375,7 +375,7 @@ func (c *Core) endAL(r *Request) {
 // its tag. Mirrors the retry of drbd_req.c.
 //
 // In a cluster the write is marked toward each peer whose connection is just ending, unless that peer has reported it
-// stable. The second attempt may never happen, and the disks would then differ without a bit (invariant 1).
+// stable. The second attempt may never happen, and the disks would then differ without a bit (invariant DirtyBits).
 func (c *Core) backToDoor(r *Request) {
 	d := r.dev
 	if c.owesBarrierAck(r) && c.reqs.left() > 0 {

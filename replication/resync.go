@@ -204,10 +204,10 @@ func (c *Core) resyncReply(p *PeerDevice, ev *Event, bytes uint32, op Op) error 
 // e_end_resync_block.
 //
 // The source clears its bit at this ack, before our disk has made the block stable. So we acknowledge it only when our
-// own bit is stored, our activity log has the block, or the source keeps its bit (invariant 1). That includes a bit for
-// a write that our disk has failed, one that came while the source still offered the resync, and one for a withheld
-// write of a source that has been demoted since. Between urbd nodes of a cluster the same holds for the ack of a block
-// that we drop because it belongs to an earlier resync.
+// own bit is stored, our activity log has the block, or the source keeps its bit (invariant DirtyBits). That includes a
+// bit for a write that our disk has failed, one that came while the source still offered the resync, and one for a
+// withheld write of a source that has been demoted since. Between urbd nodes of a cluster the same holds for the ack of
+// a block that we drop because it belongs to an earlier resync.
 func (c *Core) resyncWritten(r *peerReq, ok bool) {
 	p := r.p
 	p.traffic.CloseRequest(r.idx)

@@ -11,8 +11,8 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file has the resyncs of a cluster (rule 23). Each node that has data which a peer lacks offers a resync by
-// sending its bitmap, and the peer accepts one offer at a time; see cluster.Offer.
+// This file has the resyncs of a cluster (rule ResyncOffers). Each node that has data which a peer lacks offers a
+// resync by sending its bitmap, and the peer accepts one offer at a time; see cluster.Offer.
 
 // owesOffer reports whether we have to offer the peer a resync.
 func (p *PeerDevice) owesOffer() bool {
@@ -125,7 +125,7 @@ func (p *PeerDevice) sendOffer() {
 //
 // Any other disk of day 0 is offered every block that was ever written. All such disks have one generation, so we may
 // have cleared our bits for an earlier one whose resync was cut short, or have set none for writes that an earlier one
-// got from a third node (invariant 1).
+// got from a third node (invariant DirtyBits).
 func (p *PeerDevice) resumesFirstResync() bool {
 	theirs := p.peerStanding()
 	return p.hasOfferedAll && theirs.Disk == state.Inconsistent && (p.conn.comparesTallies() || theirs.Is(standing.Dirty))
@@ -221,7 +221,8 @@ func (p *PeerDevice) forgetIfEqual() {
 	}
 	if state.Repl(p.peerRepl) == state.Ahead {
 		// The peer reports writes that it keeps from us, and its status report may be older than those reports. Our
-		// bits alone say what the next resync copies, because it begins without an exchange of bitmaps (rule 23).
+		// bits alone say what the next resync copies, because it begins without an exchange of bitmaps (rule
+		// ResyncOffers).
 		return
 	}
 	mine, theirs := p.ourStanding(), p.peerStanding()
@@ -308,8 +309,8 @@ func (p *PeerDevice) noteSourcePosition() {
 // when a resync begins while there are two Primaries.
 //
 // An early write clears no bit when its P_PEER_ACK says that the source has it too, because that is right only if our
-// disk has done all writes since (invariant 1). After a failed write a resync also waits until its source knows who has
-// that write.
+// disk has done all writes since (invariant DirtyBits). After a failed write a resync also waits until its source knows
+// who has that write.
 func (d *Device) noteEarlyWrites() {
 	for w := range d.pendingWrites(nil) {
 		w.early = true

@@ -27,7 +27,7 @@ func (p *PeerDevice) refuseSize(m misfit) {
 }
 
 // endForSizeMismatch ends the connection. If the peer can grow without an administrator, the connection is retried,
-// because the cluster has to recover by itself (promise 3). Any other peer is given up.
+// because the cluster has to recover by itself (guarantee Convergence). Any other peer is given up.
 func (n *Connection) endForMisfit(m misfit) {
 	if !m.mayGrow {
 		n.giveUp(m.cause, m.why)

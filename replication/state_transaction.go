@@ -108,11 +108,12 @@ func (c *Core) mayCommit(ch *twopc.Change, v twopc.Vote) twopc.Kind {
 }
 
 // rivalGivesWay reports whether the record decides which of two Primaries that meet has to give way. Their meeting is
-// then no reason to give up a connection, because the conflict ends with that node's demotion (rule 28).
+// then no reason to give up a connection, because the conflict ends with that node's demotion (rule KeepConnecting).
 func (c *Core) rivalGivesWay() bool { return c.mayBeUnderRecord() }
 
-// leaveRival ends the connection to a peer that has turned out to be Primary too. The peer may have been promoted
-// while the two nodes were connecting. The connection is given up only if neither of them will give way (rule 28).
+// leaveRival ends the connection to a peer that has turned out to be Primary too. The peer may have been promoted while
+// the two nodes were connecting. The connection is given up only if neither of them will give way (rule
+// KeepConnecting).
 func (n *Connection) leaveRival() {
 	if n.c.rivalGivesWay() {
 		n.connectAnew("the peer is Primary too: connecting anew")

@@ -136,7 +136,7 @@ func (r *resource) demoteOutdatedPrimary(byRecord bool) {
 			return control.Result{Code: genl.NoError} // It has quorum or data again.
 		}
 		if byRecord && isFresh && !slices.ContainsFunc(s.Devices, func(d replication.DeviceStatus) bool { return d.Replaced }) {
-			return control.Result{Code: genl.NoError} // The other node's promotion has been withdrawn (rule 18).
+			return control.Result{Code: genl.NoError} // The other node's promotion has been withdrawn (rule Withdrawal).
 		}
 		return r.demote(r.life, true)
 	})

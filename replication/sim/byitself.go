@@ -7,20 +7,20 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file checks the second half of promise 3: a cluster with a record becomes whole by itself. During a repair the
-// simulated operator may take back its own commands. The operator must not help a Primary or a connection that should
-// recover by itself, because that would hide a defect.
+// This file checks the second half of guarantee Convergence: a cluster with a record becomes whole by itself. During a
+// repair the simulated operator may take back its own commands. The operator must not help a Primary or a connection
+// that should recover by itself, because that would hide a defect.
 //
 // The operator only attaches disks, takes back its own commands, repeats a resize that has not reached all nodes, and
 // repeats a verify that could not read a block. It demotes a Primary in four cases:
 //
-//   - The Primary says that it was replaced. Under force-secondary the operator demotes only one that fails its requests
-//     and is not suspended. A candidate that has died or lost quorum may count as a replacement (rule 18), and the run
-//     does not check that it got as far as its first record.
-//   - It is one of two that have been apart, and marks stay between UpToDate disks (rule 27).
+//   - The Primary says that it was replaced. Under force-secondary the operator demotes only one that fails its
+//     requests and is not suspended. A candidate that has died or lost quorum may count as a replacement (rule
+//     Withdrawal), and the run does not check that it got as far as its first record.
+//   - It is one of two that have been apart, and marks stay between UpToDate disks (rule DualPrimaryData).
 //   - It is one of two, its disk lacks data, and the other one has no disk, so that its resync waits
 //     (docs/internals/cluster.md).
-//   - Its successor has lost a vote that the majority needed, which promise 3 does not cover.
+//   - Its successor has lost a vote that the majority needed, which guarantee Convergence does not cover.
 //
 // The checker lets a node drop a connection when a handler refuses it, and while a resize has not reached all nodes. Without
 // force-secondary it also allows that beside a replaced Primary, a second Primary or a candidate. It goes on allowing it

@@ -72,7 +72,7 @@ type saga struct {
 
 	preset uint64 // The day-0 generation that new disks are given, or 0 for none.
 
-	comparesDisks bool // Invariants 1 and 2 are checked during the run. Stories that damage a disk leave this off.
+	comparesDisks bool // Invariants DirtyBits and CompleteGeneration are checked during the run. Stories that damage a disk leave this off.
 	hasRaces      bool // The run consists of races in place of chapters.
 	isSick        bool // The run consists of sick chapters.
 	hasRot        bool // Disks decay, and are scrubbed.

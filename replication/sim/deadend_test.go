@@ -73,7 +73,7 @@ func (s *stage) forksBesideAClient(deadEnd, good int) {
 }
 
 // Forked disks refuse each other, but a client reaches them all. Comparing them decides nothing, so the client has to
-// go by what it remembers (rule 26).
+// go by what it remembers (rule CurrentVoters).
 func TestClientBetweenForkedDisks(t *testing.T) {
 	orders := map[string]func(s *stage, good int){
 		"promoted after the good disk is back": func(s *stage, good int) {

@@ -9,9 +9,10 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file checks invariants 1 and 2 of the lower layer while a run goes on. Each block in which two disks differ
-// has a bit on one of them or is still being written, and a current disk has every answered write. A breach seldom
-// shows at the end of a run, because a repeated write or the resync of an activity log covers it up.
+// This file checks invariants DirtyBits and CompleteGeneration of the lower layer while a run goes on. Each block in
+// which two disks differ has a bit on one of them or is still being written, and a current disk has every answered
+// write. A breach seldom shows at the end of a run, because a repeated write or the resync of an activity log covers it
+// up.
 
 // judgeDifferencesAfter checks a volume when its node has dropped bits, or its disk has become UpToDate.
 func (s *saga) judgeDifferencesAfter(n *Node, t *replication.Transition) {
@@ -39,9 +40,9 @@ func (s *saga) judgeDifferences(v *Volume, others []*Node) {
 	}
 }
 
-// isRunning reports whether a core has the disk in use. A failed flush counts as a power cut of the disk (rule 36),
-// also while the core has not heard of it. As after any power cut, the differences may then be only in the
-// activity log, and the next attach turns them into bits.
+// isRunning reports whether a core has the disk in use. A failed flush counts as a power cut of the disk (rule
+// FailedFlush), also while the core has not heard of it. As after any power cut, the differences may then be only in
+// the activity log, and the next attach turns them into bits.
 func (v *Volume) isRunning() bool {
 	return v != nil && v.n.Core != nil && v.attached && !v.hasUnreportedCacheLoss()
 }
@@ -83,8 +84,8 @@ func nextDifference(a, b []uint64, i int) int {
 	return -1
 }
 
-// judgeCurrentDisks checks invariant 2 under a record: a consistent disk that is current has every answered write.
-// Any such disk could be promoted.
+// judgeCurrentDisks checks invariant CompleteGeneration under a record: a consistent disk that is current has every
+// answered write. Any such disk could be promoted.
 func (s *saga) judgeCurrentDisks() {
 	for _, n := range s.Nodes {
 		for _, v := range n.vols {

@@ -9,7 +9,8 @@ import (
 )
 
 // These tests are about a Primary without a disk that has taken the record's Next from a peer's disk, and loses that
-// disk before a write is answered. The disks of the record's Gen are still current, so it must use them (rule 19).
+// disk before a write is answered. The disks of the record's Gen are still current, so it must use them (rule
+// AnnounceData).
 
 // exposed returns the generation that the applications of a node see.
 func (s *stage) exposed(n int) uint64 {
@@ -66,7 +67,7 @@ func TestPrimaryLosesTheOnlyDiskOfTheNextGeneration(t *testing.T) {
 }
 
 // The Primary's daemon dies before it has noted the next generation, and an operator outdates the disks. A third disk
-// stays away, so only the word of the waiting Primary can make one of them UpToDate again (rule 21).
+// stays away, so only the word of the waiting Primary can make one of them UpToDate again (rule OwnDiskState).
 func TestResumingPrimaryUsesAnOutdatedDiskOfTheNextGeneration(t *testing.T) {
 	play(t, 4, func(s *stage) {
 		s.primary(nD)

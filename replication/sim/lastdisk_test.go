@@ -7,7 +7,7 @@ import (
 	"github.com/urbd/urbd/replication"
 )
 
-// These tests are about two disks and a tie-breaker that part while no node is Primary (rule 25).
+// These tests are about two disks and a tie-breaker that part while no node is Primary (rule SpareVoters).
 
 // eachPartingOfTheLastDisk loses one disk, and then parts the other from the tie-breaker, from either side and with
 // either order of their node-ids.
@@ -49,7 +49,7 @@ func TestVotersStayWhenTheClusterIsShutDown(t *testing.T) {
 }
 
 // The client Primary C loses the only good disk, and then the node with the Inconsistent one. C could not go on without
-// A, so it had no reason to drop A from the voters, and the two are a majority when A is back (rule 25).
+// A, so it had no reason to drop A from the voters, and the two are a majority when A is back (rule SpareVoters).
 func TestLastGoodDiskStaysAVoter(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.primary(nC)

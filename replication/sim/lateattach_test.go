@@ -8,7 +8,7 @@ import (
 )
 
 // A Primary attaches its old disk just as it meets a node whose disk is newer, but Inconsistent. Applications do not
-// use the old disk, so the two must connect, and both get a resync from the third node (rule 28).
+// use the old disk, so the two must connect, and both get a resync from the third node (rule KeepConnecting).
 func TestPrimaryAttachesAsItMeetsAnInconsistentDisk(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.primary(nA)

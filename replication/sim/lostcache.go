@@ -6,8 +6,8 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file checks how a Primary reports the loss of its peers' caches (rule 34). The oracle demands that a flush
-// fails if an earlier write is gone. The check here demands that flushes don't fail without a cause.
+// This file checks how a Primary reports the loss of its peers' caches (rule LostCache). The oracle demands that a
+// flush fails if an earlier write is gone. The check here demands that flushes don't fail without a cause.
 
 // cacheLost tells the oracle that a disk has lost its volatile cache. The other nodes may later take over that disk's
 // data, so unflushed writes may be lost everywhere.
@@ -27,7 +27,7 @@ func (v *Volume) loseCache(keepers nodes.Set) {
 }
 
 // loseCacheByFlush is loseCache for a flush that fails. No Primary is held to its own data then, because it may read
-// from that disk until the error is reported (rule 36).
+// from that disk until the error is reported (rule FailedFlush).
 func (v *Volume) loseCacheByFlush() {
 	for _, n := range v.n.w.Nodes {
 		v.n.w.oracle.release(v.num, n.ID)
@@ -55,8 +55,8 @@ func (n *Node) releaseKeeper(t *replication.Transition) {
 	}
 }
 
-// reportsLostCaches reports whether rule 34 is in force: each node knows that its peers run urbd, all use protocol C,
-// there is only one Primary, and the Primary's flushes wait for the peers.
+// reportsLostCaches reports whether rule LostCache is in force: each node knows that its peers run urbd, all use
+// protocol C, there is only one Primary, and the Primary's flushes wait for the peers.
 func (w *World) reportsLostCaches() bool {
 	for _, l := range w.links {
 		if !l.isOfUrbd9() || l.other.Version != 0 && !l.other.isOfUrbd9() {

@@ -9,7 +9,7 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// These tests are about a Primary that outlives the caches of all disks (rule 34).
+// These tests are about a Primary that outlives the caches of all disks (rule LostCache).
 
 // A cacheScene is a client that is Primary, and the nodes that have its disks.
 type cacheScene struct {

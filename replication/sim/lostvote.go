@@ -100,7 +100,7 @@ func (s *saga) noteWhetherRecorded(n *Node) {
 func (s *saga) roseWithoutRecord(n *Node) bool { return n.roseUnrecorded && n.saysReplaced() }
 
 // isReplacedByLostVoter reports whether a Primary was replaced by a node that then lost a vote which the majority
-// needed. That vote may have been the only trace of the promotion, and promise 3 does not cover its loss.
+// needed. That vote may have been the only trace of the promotion, and guarantee Convergence does not cover its loss.
 func (s *saga) isReplacedByLostVoter(n *Node) bool {
 	return s.lostVote.wasNeeded && s.lostVote.roseAt > s.roseAt[n]
 }

@@ -76,7 +76,7 @@ func (s *saga) goesOnAlone(n *Node, op *operation) bool {
 }
 
 // noteReturn allows a Primary whose daemon was replaced to answer requests again, if it was one of two Primaries and no
-// promotion has replaced it since. Under the promise, a record that counts must name it again (rule 30).
+// promotion has replaced it since. Under the promise, a record that counts must name it again (rule Separation).
 func (s *saga) noteReturn(n *Node) {
 	for _, v := range n.vols {
 		if s.partners[n] != nil && (!s.isPromised(v) || s.agreement.namesAsPrimary(v)) {
@@ -147,7 +147,7 @@ func (s *saga) endMigration(from *Node) {
 
 // endPartedMigration demotes one of two Primaries that have been disconnected from each other, once all disks are
 // UpToDate. The stamps of such Primaries cannot show that two disks are equal, so blocks may stay marked until the
-// demotion (rule 27).
+// demotion (rule DualPrimaryData).
 func (s *saga) endPartedMigration() {
 	all := s.inUse()
 	lacksGoodDisk := func(n *Node) bool {

@@ -313,7 +313,7 @@ func TestPrimaryGoesOnBesideAPartnerWithoutQuorum(t *testing.T) {
 }
 
 // In this run only the old Primary flushes after a write of the new one, which then loses that write in a power cut.
-// Promise 2 allows that, because a flush covers only the writes of its own node.
+// Guarantee NoLoss allows that, because a flush covers only the writes of its own node.
 func TestLifeWithAFlushOnTheOtherPrimary(t *testing.T) {
 	if l := LiveCluster(Options{Seed: 95310641, Skewed: true}); l.Fail != nil {
 		t.Error(l.Fail.What)

@@ -7,7 +7,7 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// These tests are of rule 37: a vote that is older than its disk.
+// These tests are of rule OldVote: a vote that is older than its disk.
 
 // The vote of A is rolled back to a time when A was the only voter. B has become Primary since, and A starts while it is
 // cut off. Its disk shows that it has lived on, by its generation or by having met B again.

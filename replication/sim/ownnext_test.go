@@ -8,8 +8,8 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// In these tests a Primary loses its disk when no other disk has the record's Next yet. No write was answered in
-// that generation (rule 6), so the disk is no split brain when it comes back (rule 28).
+// In these tests a Primary loses its disk when no other disk has the record's Next yet. No write was answered in that
+// generation (rule ConfirmedWrites), so the disk is no split brain when it comes back (rule KeepConnecting).
 
 // losesDiskInNext has A store a new generation of which no peer hears, and then lose its disk and its connections.
 // It returns the write that waits for the generation.

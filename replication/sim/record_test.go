@@ -70,7 +70,7 @@ func TestRecord_CostsNothingInSteadyState(t *testing.T) {
 			s.ends(s.submit(nA, replication.OpWrite, block), 0)
 		}
 		s.never("sent P_VOTE")
-		s.Run(25 * Second) // The nodes count up their votes after the writes (rule 42).
+		s.Run(25 * Second) // The nodes count up their votes after the writes (rule VoteCounter).
 		clear(s.Cover)
 		s.Run(120 * Second)
 		s.never("sent P_VOTE")
@@ -394,7 +394,7 @@ func TestRecord_LastVoterStartsAlone(t *testing.T) {
 	}
 }
 
-// A generation that no record has agreed on would fork from the one that the other nodes begin (rule 5).
+// A generation that no record has agreed on would fork from the one that the other nodes begin (rule AgreeFirst).
 func TestRecord_NewCurrentUUIDWaitsForTheRecord(t *testing.T) {
 	for _, isPrimary := range []bool{false, true} {
 		play(t, 3, func(s *stage) {

@@ -9,7 +9,7 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// These tests are of rule 15: a record does not end by itself, and an old disk does not become the truth.
+// These tests are of rule EndOfRecord: a record does not end by itself, and an old disk does not become the truth.
 
 // refusesWith checks that a promotion is refused, and that the refusal has the given text.
 func (s *stage) refusesWith(n int, text string) {

@@ -8,7 +8,7 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// These tests are of two Primaries under a record: rules 29 to 33 in docs/internals/protocol.md.
+// These tests are of two Primaries under a record: see "Two Primaries" in docs/internals/protocol.md.
 
 // recordedMigrations are clusters in which the nodes from and to are both Primary, and either has quorum alone.
 var recordedMigrations = []struct {

@@ -6,7 +6,7 @@ import (
 	"github.com/urbd/urbd/replication"
 )
 
-// These tests are of rule 38: no stale read on a Secondary.
+// These tests are of rule SecondaryReads: no stale read on a Secondary.
 
 func (s *stage) readsOn(n int) {
 	s.kill(n)
@@ -54,7 +54,7 @@ func TestRecord_SecondaryReadsBesideASilentPeer(t *testing.T) {
 		for _, read := range reads {
 			s.ends(read, 0)
 		}
-		s.Run(25 * Second) // The nodes count up their votes after the writes (rule 42).
+		s.Run(25 * Second) // The nodes count up their votes after the writes (rule VoteCounter).
 		clear(s.Cover)
 		s.Run(120 * Second)
 		s.never("sent P_VOTE")

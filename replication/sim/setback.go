@@ -7,8 +7,8 @@ import (
 	"github.com/urbd/urbd/replication/internal/record"
 )
 
-// This file sets disks and votes back to older copies, as restoring the snapshot of a virtual machine does (rules 35
-// and 42).
+// This file sets disks and votes back to older copies, as restoring the snapshot of a virtual machine does (rules
+// DiskRollback and VoteCounter).
 
 // images are copies of the disks of one node.
 type images map[*Disk]content
@@ -33,7 +33,7 @@ func (n *Node) restore(all images) {
 }
 
 // checkVoteKept fails the run if a node is about to replace a sound vote of the present record with a new one, although
-// nothing was ever restored there (rule 42).
+// nothing was ever restored there (rule VoteCounter).
 func (v *Volume) checkVoteKept(next []byte) {
 	was, _ := record.DecodeVote(v.vote.data)
 	is, _ := record.DecodeVote(next)

@@ -11,7 +11,7 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// These tests are about disks that are rolled back to older images (rule 35).
+// These tests are about disks that are rolled back to older images (rule DiskRollback).
 
 // otherExtent is a block outside the extent of block 0.
 const otherExtent = 4 << 20 / unit.BlockSize

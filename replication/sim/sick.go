@@ -8,8 +8,8 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file checks promise 5 in runs with Options.Sick. One node gets a fault that stays, and the healthy majority has
-// to write meanwhile, also after it has lost its Primary.
+// This file checks guarantee FaultIsolation in runs with Options.Sick. One node gets a fault that stays, and the
+// healthy majority has to write meanwhile, also after it has lost its Primary.
 //
 // The fault lasts 40 seconds, and a write is due within seven. The Primary's own disk hangs only in scenarios, because the
 // simulator's shell cannot give a disk up.
@@ -44,7 +44,7 @@ var sicknesses = []sickness{
 	}},
 }
 
-// equipForSickness chooses the options under which promise 5 has its times.
+// equipForSickness chooses the options under which guarantee FaultIsolation has its times.
 func equipForSickness(conf *PairConfig) {
 	conf.Net.PingInt, conf.Res.Quorum.Redundancy = replication.DefaultNetConf().PingInt, 0
 }

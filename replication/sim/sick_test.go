@@ -11,7 +11,8 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// In these tests one part of a cluster is sick, and stays so while the healthy nodes have to go on (promise 5).
+// In these tests one part of a cluster is sick, and stays so while the healthy nodes have to go on (guarantee
+// FaultIsolation).
 
 // hangsFor is how long a sick disk or vote hangs.
 const hangsFor = 100 * Second

@@ -9,7 +9,8 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// These tests are about snapshots that are restored after the nodes which knew better have lost power (rules 35 and 42).
+// These tests are about snapshots that are restored after the nodes which knew better have lost power (rules
+// DiskRollback and VoteCounter).
 
 // writeForATick has nA write to an extent that is in its activity log, until the nodes have stored how far all have got.
 func (s *stage) writeForATick() {

@@ -341,8 +341,9 @@ func TestWriteIsAnsweredWhileItsDiskIsAttachedAgain(t *testing.T) {
 	}, suspending, roomy, patientPings)
 }
 
-// The Primary leaves B and then C, and goes on alone. The last status report that C has of B is from before the promotion,
-// and says UpToDate. Protocol A keeps the nodes from making a record, so only rule 24 protects them.
+// The Primary leaves B and then C, and goes on alone. The last status report that C has of B is from before the
+// promotion, and says UpToDate. Protocol A keeps the nodes from making a record, so only rule QuorumCount protects
+// them.
 func TestExcusedDiskDoesNotTrustAnOldStanding(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.stall(s.Nodes[nB], s.Nodes[nC], wire.Data, 5*Second)

@@ -34,15 +34,17 @@ import (
 // The intact cores have to pass all of them. Each is played once more with its rule taken out of the real cores, by a
 // switch that only tests can reach. Without the rule the simulator finds this:
 //
-//   - Rules 10, 11, 12: The shortest story fails: a record forgets one that counts (10), or a replaced Primary answers a
-//     read.
-//   - Rules 1, 3, 6, 7, 13: The layer below the record stops the shortest story, mostly because the tie-breaker has heard
-//     of the new generation. A story with a detour fails: an answered write is lost (1, 6), a record forgets one that
-//     counts (3, 7), or a replaced Primary answers a read (13).
-//   - Rules 2, 4, 5, 8, 9: Nothing. The real cores do not follow these stories to their end. They drop no voter that DRBD's
-//     count still needs (4, 9), take up a proposed generation by themselves (5), and refuse a second Primary in a
-//     transaction (8). Only the explorer shows that these five rules are needed.
-//   - Rules 29 to 33: No failure is required. Only the explorer shows that the rules of two Primaries are needed.
+//   - Rules VoterIdentity, ReadLease, RestartDelay: The shortest story fails: a record forgets one that counts
+//     (VoterIdentity), or a replaced Primary answers a read.
+//   - Rules MajorityCommit, Election, ConfirmedWrites, CurrentData, ReplacedPrimary: The layer below the record stops
+//     the shortest story, mostly because the tie-breaker has heard of the new generation. A story with a detour fails:
+//     an answered write is lost (MajorityCommit, ConfirmedWrites), a record forgets one that counts (Election,
+//     CurrentData), or a replaced Primary answers a read (ReplacedPrimary).
+//   - Rules TermPromise, OneAtATime, AgreeFirst, Loyalty, OneVoterChange: Nothing. The real cores do not follow these
+//     stories to their end. They drop no voter that DRBD's count still needs (OneAtATime, OneVoterChange), take up a
+//     proposed generation by themselves (AgreeFirst), and refuse a second Primary in a transaction (Loyalty). Only the
+//     explorer shows that these five rules are needed.
+//   - The rules of two Primaries: No failure is required. Only the explorer shows that they are needed.
 
 var (
 	storyFile  = stdflag.String("story", "", "play the story in this `file` alone")

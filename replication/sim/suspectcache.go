@@ -8,8 +8,8 @@ import (
 )
 
 // This file tracks the suspect disks: those that may have lost a cache, and that no Primary has evaluated yet (rule
-// 34). Only such a disk gives a Primary a reason to fail its flushes. The simulator works that out by itself, and does
-// not ask the cores.
+// LostCache). Only such a disk gives a Primary a reason to fail its flushes. The simulator works that out by itself,
+// and does not ask the cores.
 
 // trust is what is known of a disk's cache. A new disk is suspect, because a node cannot tell its first boot from a
 // power cut.

@@ -90,7 +90,7 @@ func TestThirdNodeBesideTwoPrimaries(t *testing.T) {
 					s.are(state.UpToDate, nB)
 					stop()
 					isSettled := func() bool { return s.Quiet() && s.InSync() && s.idle() }
-					if !s.within(30*Second, isSettled) { // Beside another Primary, a Primary keeps some bits until a demotion (rule 27).
+					if !s.within(30*Second, isSettled) { // Beside another Primary, a Primary keeps some bits until a demotion (rule DualPrimaryData).
 						s.expect(slices.Equal(s.vol(nA).disk.now.data, s.vol(nB).disk.now.data), "the disks differ")
 						s.secondary(nC)
 					}

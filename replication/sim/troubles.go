@@ -349,7 +349,7 @@ func (s *saga) isOvertaken(n *Node) bool {
 
 // yieldsToLostCandidate reports whether the Primary n says that it was replaced, and another node has died or lost
 // quorum in the middle of a promotion since n was promoted. No node can know that such a promotion has not taken place
-// (rule 18).
+// (rule Withdrawal).
 func (s *saga) yieldsToLostCandidate(n *Node) bool {
 	lostRising := func(o *Node) bool { return o != n && o.lostRisingAt > s.roseAt[n] }
 	return slices.ContainsFunc(n.Core.Status().Devices, isReplaced) && slices.ContainsFunc(s.Nodes, lostRising)

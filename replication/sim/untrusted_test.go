@@ -55,7 +55,7 @@ func TestWitnessDelaysNoRequest(t *testing.T) {
 			func() { s.kill(nC) },
 			func() { s.start(nC) },
 			func() { s.Nodes[nC].Pause(3 * Second) },
-			func() { // The witness misses a change of the term's owner, and is slow to give its loyalty (rule 12).
+			func() { // The witness misses a change of the term's owner, and is slow to give its loyalty (rule RestartDelay).
 				s.secondary(nA)
 				s.use(nB, 0, 1)
 				s.kill(nC)

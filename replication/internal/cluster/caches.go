@@ -19,7 +19,7 @@ type Caches struct {
 	IsPromoted bool // The change makes this node Primary.
 }
 
-// LosesWrites reports whether applications go on with data that may lack an answered write (rule 34).
+// LosesWrites reports whether applications go on with data that may lack an answered write (rule LostCache).
 //
 // When disks arrive, a Primary decides which of them serves its applications. While its daemon is being replaced, the
 // disks may become UpToDate and overwrite each other without it. So it evaluates all disks when it is Primary again.
@@ -31,9 +31,9 @@ func (c Caches) LosesWrites() bool {
 	return goesOnWithThem && allAreInDoubt || servedAsTheyAre&c.Noted&^c.Kept != 0
 }
 
-// StillUnflushed returns the disks that remain in LostUnflushed (rule 34). A disk that arrives was flushed before the
-// connect or the attach, or by a resync. A suspect disk nevertheless remains in the set until a Primary has evaluated
-// it.
+// StillUnflushed returns the disks that remain in LostUnflushed (rule LostCache). A disk that arrives was flushed
+// before the connect or the attach, or by a resync. A suspect disk nevertheless remains in the set until a Primary has
+// evaluated it.
 func (c Caches) StillNoted() nodes.Set {
 	arrived := c.GoodNow &^ c.GoodBefore
 	if !c.IsPrimary {
@@ -42,7 +42,7 @@ func (c Caches) StillNoted() nodes.Set {
 	return c.Noted &^ arrived
 }
 
-// TrustsOwnCache reports whether our own disk ceases to be suspect (rule 34).
+// TrustsOwnCache reports whether our own disk ceases to be suspect (rule LostCache).
 func (c Caches) EndsOwnDoubt() bool {
 	return c.GoodNow&c.Self != 0 && (c.IsPrimary || c.StillNoted() == 0)
 }
@@ -57,12 +57,12 @@ type DiskError struct {
 	Recorded    bool // The volume has a record.
 }
 
-// KeepsDisk reports whether the disk stays in use. A failed flush counts as a power cut of the disk (rule 36).
+// KeepsDisk reports whether the disk stays in use. A failed flush counts as a power cut of the disk (rule FailedFlush).
 func (e DiskError) KeepsDisk() bool { return e.PassOn && !e.FlushFailed }
 
 // MarksInconsistent reports whether the meta data have to say that the disk is Inconsistent. Under a record, a disk
 // that is detached needs no such mark, because the write is answered only in a new generation that the disk lacks (rule
-// 6). The peer's disk may be failing too, and ours may then be the last good one.
+// ConfirmedWrites). The peer's disk may be failing too, and ours may then be the last good one.
 func (e DiskError) MarksInconsistent() bool {
 	return e.Disk > state.Inconsistent && e.Lacks && (e.KeepsDisk() || e.HasGoodPeer && !e.Recorded)
 }

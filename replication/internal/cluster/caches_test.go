@@ -7,7 +7,7 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// Rule 34 says when a flush reports a lost cache.
+// Rule LostCache says when a flush reports a lost cache.
 func TestCaches(t *testing.T) {
 	self, a, b := nodes.Of(0), nodes.Of(1), nodes.Of(2)
 	for _, c := range []struct {
@@ -36,7 +36,7 @@ func TestCaches(t *testing.T) {
 	}
 }
 
-// Rule 36 says what becomes of a disk that fails.
+// Rule FailedFlush says what becomes of a disk that fails.
 func TestDiskError(t *testing.T) {
 	const good = state.UpToDate
 	for _, c := range []struct {

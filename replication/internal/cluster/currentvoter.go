@@ -7,9 +7,9 @@ import (
 
 // This file has what a node remembers of the generations that were in use, whether or not it has a disk.
 
-// CurrentVoter is a node's knowledge of the newest settled generation (rule 26). It keeps a quorum with that node from
-// promoting a stale disk. A generation is settled when it is stable on all disks that follow the Primary which began
-// it.
+// CurrentVoter is a node's knowledge of the newest settled generation (rule CurrentVoters). It keeps a quorum with that
+// node from promoting a stale disk. A generation is settled when it is stable on all disks that follow the Primary
+// which began it.
 type Informant struct {
 	Newest *uuid9.Said // That generation with its ancestors, or nil if none is known.
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/urbd/urbd/replication/internal/uuid9"
 )
 
-// Rule 26 says what a current voter knows of a generation.
+// Rule CurrentVoters says what a current voter knows of a generation.
 func TestInformant(t *testing.T) {
 	const parent, unknown = 0x1000, 0x2000
 	newest, sibling := uuid9.Child(parent, 0, 1<<40), uuid9.Child(parent, 31, 2<<40)

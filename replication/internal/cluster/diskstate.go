@@ -49,8 +49,8 @@ type Verdict struct {
 	TakesStamp bool // The disk adopts the Primary's stamp.
 }
 
-// EvaluateDisk returns the state of a Secondary's disk (rule 21). decided is false if no Primary is known, so that a
-// Survey of the other disks has to decide.
+// EvaluateDisk returns the state of a Secondary's disk (rule OwnDiskState). decided is false if no Primary is known, so
+// that a Survey of the other disks has to decide.
 func JudgeDisk(s *Secondary) (v Verdict, decided bool) {
 	switch {
 	case s.LacksShownData:
@@ -108,7 +108,7 @@ func inDoubt(disk state.Disk, why string) Verdict {
 	return Verdict{Disk: min(disk, state.Consistent), Why: why}
 }
 
-// Survey compares our disk with those of the peers while no Primary is known (rule 21).
+// Survey compares our disk with those of the peers while no Primary is known (rule OwnDiskState).
 type Survey struct {
 	Current bool // No absent node can have written without our disk.
 	Behind  bool // A peer of our generation has more of the last writes.
@@ -175,8 +175,8 @@ type PeerDisk struct {
 	Follows           bool // The peer gets our writes, and lacks none of them.
 }
 
-// JudgePeerDisk returns the state of a peer's disk from our point of view (rule 22). The peer may call itself
-// UpToDate because it has not yet heard what we know.
+// JudgePeerDisk returns the state of a peer's disk from our point of view (rule PeerDiskState). The peer may call
+// itself UpToDate because it has not yet heard what we know.
 func JudgePeerDisk(p *PeerDisk) state.Disk {
 	switch {
 	case p.Claimed <= state.Inconsistent:
@@ -221,8 +221,8 @@ type Rivalry struct {
 	BothFollow   bool // Both nodes get the writes of the same Primaries, and only hear of a generation at different times.
 }
 
-// Reason returns why the connection cannot stay up, or "" if it can (rule 22). The next handshake shows the problem
-// to both nodes, and applies the split-brain policies.
+// Reason returns why the connection cannot stay up, or "" if it can (rule PeerDiskState). The next handshake shows the
+// problem to both nodes, and applies the split-brain policies.
 func (r Rivalry) Reason() string {
 	bothHaveData := min(r.Ours, r.Theirs) >= state.Inconsistent
 	switch {

@@ -15,7 +15,7 @@ const (
 	upToDate     = state.UpToDate
 )
 
-// Rule 21 gives a Secondary's disk its state.
+// Rule OwnDiskState gives a Secondary's disk its state.
 func TestJudgeDisk(t *testing.T) {
 	equal := Primary{HasStamps: true, SameGeneration: true, SameData: true}
 	beside := func(disk state.Disk, p Primary) Secondary { return Secondary{Disk: disk, HasPrimary: true, Primary: p} }
@@ -61,7 +61,7 @@ func TestJudgeDisk(t *testing.T) {
 	}
 }
 
-// Rule 21 compares the disks while no Primary is known.
+// Rule OwnDiskState compares the disks while no Primary is known.
 func TestSurvey(t *testing.T) {
 	mine := standing.Standing{Disk: consistent, Gen: 10, Stamp: standing.Stamp{Line: 1, At: 5}, Sure: 5}
 	peer := func(disk state.Disk, gen, at uint64, flags standing.Flags) standing.Standing {
@@ -90,7 +90,7 @@ func TestSurvey(t *testing.T) {
 	}
 }
 
-// Rule 22 gives a peer's disk its state.
+// Rule PeerDiskState gives a peer's disk its state.
 func TestJudgePeerDisk(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -118,7 +118,7 @@ func TestJudgePeerDisk(t *testing.T) {
 	}
 }
 
-// Rule 22 ends a connection whose two nodes cannot agree.
+// Rule PeerDiskState ends a connection whose two nodes cannot agree.
 func TestRivalry(t *testing.T) {
 	for _, c := range []struct {
 		Rivalry

@@ -18,7 +18,7 @@ type Candidate struct {
 	Forks             bool // A second Primary goes on in a different generation.
 }
 
-// Choice is the search for the best disk (rule 19). Its zero value has considered none.
+// Choice is the search for the best disk (rule AnnounceData). Its zero value has considered none.
 type Choice struct {
 	Best  Candidate
 	found bool
@@ -73,10 +73,10 @@ type Exposure struct {
 	IsRemembered bool // A current voter calls the disks of the previous generation Outdated.
 }
 
-// GoesBack reports whether the Primary returns to the generation before the exposed one (rule 19). No write has been
-// answered in a generation that is only Next (rule 6), and the disks that showed it may never have stored it. A Primary
-// that insisted on it would refuse current disks forever. While it is storing a generation of its own,
-// Lineage.NextStep decides this.
+// GoesBack reports whether the Primary returns to the generation before the exposed one (rule AnnounceData). No write
+// has been answered in a generation that is only Next (rule ConfirmedWrites), and the disks that showed it may never
+// have stored it. A Primary that insisted on it would refuse current disks forever. While it is storing a generation of
+// its own, Lineage.NextStep decides this.
 func (e Exposure) GoesBack() bool {
 	return e.IsNext && !e.HasData && !e.IsInReach && !e.IsRemembered && e.Stage != lineage.Storing
 }

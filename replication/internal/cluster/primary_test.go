@@ -7,7 +7,7 @@ import (
 	"github.com/urbd/urbd/replication/internal/standing"
 )
 
-// Rule 19 chooses the data of a Primary that has no good disk.
+// Rule AnnounceData chooses the data of a Primary that has no good disk.
 func TestChoice(t *testing.T) {
 	const shown, successor = 10, 20
 	disk := func(gen, at uint64) Candidate {
@@ -44,7 +44,7 @@ func TestChoice(t *testing.T) {
 	}
 }
 
-// Rule 19 lets a Primary go back from the record's Next to its Gen.
+// Rule AnnounceData lets a Primary go back from the record's Next to its Gen.
 func TestExposureGoesBack(t *testing.T) {
 	for _, c := range []struct {
 		name string

@@ -27,8 +27,8 @@ type Source struct {
 	OtherLeads   bool // That peer is a Primary with data.
 }
 
-// Declined reports whether we want no resync from the peer (rule 23). Only a Primary with its own good disk may
-// replace the source that we have.
+// Declined reports whether we want no resync from the peer (rule ResyncOffers). Only a Primary with its own good disk
+// may replace the source that we have.
 func (s Source) Declined() bool {
 	replacesOther := s.IsDirect && s.OtherRunning && !s.OtherLeads
 	prefersOther := s.HasOther && !replacesOther
@@ -47,7 +47,7 @@ type Stopgap struct {
 	HasPassed    bool // We have had a single pass since we lost the Primary.
 }
 
-// Accepted reports whether we want a resync from the peer (rule 23).
+// Accepted reports whether we want a resync from the peer (rule ResyncOffers).
 func (s Stopgap) Accepted() bool {
 	switch {
 	case s.KeepsPromise:
@@ -76,8 +76,8 @@ const (
 	Offered                // It is an offer that we have to answer.
 )
 
-// HearBitmap takes the peer's bitmap (rule 23). ours and theirs are the replication states of both nodes. A peer that
-// trades offers is in WFBitMapS while its offer stands; a kernel may send its bitmap in any state.
+// HearBitmap takes the peer's bitmap (rule ResyncOffers). ours and theirs are the replication states of both nodes. A
+// peer that trades offers is in WFBitMapS while its offer stands; a kernel may send its bitmap in any state.
 func (o *Offer) HearBitmap(ours, theirs state.Repl, tradesOffers bool) Bitmap {
 	switch {
 	case ours == state.WFBitMapS && theirs == state.WFBitMapS:
@@ -92,7 +92,7 @@ func (o *Offer) HearBitmap(ours, theirs state.Repl, tradesOffers bool) Bitmap {
 	return Offered
 }
 
-// MayOffer reports whether both nodes are free for an offer of ours (rule 23).
+// MayOffer reports whether both nodes are free for an offer of ours (rule ResyncOffers).
 func (o *Offer) MayOffer(ours, theirs state.Repl) bool {
 	peerIsFree := theirs <= state.Established || theirs == state.WFBitMapT
 	return ours == state.Established && peerIsFree && !o.Received
@@ -108,8 +108,8 @@ const (
 	Decline         // We answer as if the resync had begun and ended.
 )
 
-// Answer returns what to do about an offer (rule 23). We accept it if we have chosen the peer as our source. A kernel
-// takes a declined offer for a resync that has made us UpToDate, so it waits until that is true.
+// Answer returns what to do about an offer (rule ResyncOffers). We accept it if we have chosen the peer as our source.
+// A kernel takes a declined offer for a resync that has made us UpToDate, so it waits until that is true.
 func (o *Offer) Answer(ours state.Repl, disk state.Disk, tradesOffers bool) Answer {
 	switch {
 	case !o.Received || o.Replied:
@@ -140,8 +140,8 @@ type Target struct {
 	Resumes      bool        // We have offered this very disk all that it lacked, and it is in the middle of a resync.
 }
 
-// Lacks returns which blocks the target may lack (rule 23). current is our generation, and since is our bitmap UUID
-// toward the target, or 0.
+// Lacks returns which blocks the target may lack (rule ResyncOffers). current is our generation, and since is our
+// bitmap UUID toward the target, or 0.
 func (t Target) Lacks(current, since uint64) Extent {
 	switch {
 	case uuid.Same(t.Said.Current, current):
@@ -161,7 +161,7 @@ func (t Target) Lacks(current, since uint64) Extent {
 }
 
 // TargetHasEnded reports whether a change of the peer's replication state from was to is ends our resync or our offer
-// (rule 23). A target that goes Behind only waits for the resync to go on.
+// (rule ResyncOffers). A target that goes Behind only waits for the resync to go on.
 func TargetHasEnded(ours, was, is state.Repl) bool {
 	wasTarget := was.IsTarget() && was.Syncing()
 	return ours.IsSource() && wasTarget && !is.Syncing() && is != state.Behind

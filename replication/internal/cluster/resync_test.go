@@ -9,7 +9,7 @@ import (
 
 const established = state.Established
 
-// Rule 23 says when a node declines a source.
+// Rule ResyncOffers says when a node declines a source.
 func TestDeclined(t *testing.T) {
 	for source, want := range map[Source]bool{
 		{}:                                   false,
@@ -30,7 +30,7 @@ func TestDeclined(t *testing.T) {
 	}
 }
 
-// Rule 23 says what a peer's bitmap means.
+// Rule ResyncOffers says what a peer's bitmap means.
 func TestHearBitmap(t *testing.T) {
 	for _, c := range []struct {
 		name         string
@@ -52,7 +52,7 @@ func TestHearBitmap(t *testing.T) {
 	}
 }
 
-// Rule 23 says when a node may offer a resync.
+// Rule ResyncOffers says when a node may offer a resync.
 func TestMayOffer(t *testing.T) {
 	for _, c := range []struct {
 		offer        Offer
@@ -71,7 +71,7 @@ func TestMayOffer(t *testing.T) {
 	}
 }
 
-// Rule 23 says how a node answers an offer.
+// Rule ResyncOffers says how a node answers an offer.
 func TestAnswer(t *testing.T) {
 	open := Offer{Received: true}
 	for _, c := range []struct {
@@ -95,7 +95,7 @@ func TestAnswer(t *testing.T) {
 	}
 }
 
-// Rule 23 says which blocks a target may lack.
+// Rule ResyncOffers says which blocks a target may lack.
 func TestLacks(t *testing.T) {
 	const first, old, between, current = 10, 20, 30, 40
 	descendant := (&uuid9.Said{Current: old}).Then(between)
@@ -121,7 +121,7 @@ func TestLacks(t *testing.T) {
 	}
 }
 
-// Rule 23 says when the target has ended a resync.
+// Rule ResyncOffers says when the target has ended a resync.
 func TestTargetHasEnded(t *testing.T) {
 	for _, c := range []struct {
 		ours, was, is state.Repl
@@ -140,7 +140,7 @@ func TestTargetHasEnded(t *testing.T) {
 	}
 }
 
-// Rule 23 says when a node accepts an Outdated source or a single pass.
+// Rule ResyncOffers says when a node accepts an Outdated source or a single pass.
 func TestStopgapAccepted(t *testing.T) {
 	for _, c := range []struct {
 		name string

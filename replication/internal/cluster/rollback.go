@@ -10,7 +10,7 @@ type Counts struct {
 	Latest uint64 // The count of the last transaction that was begun.
 }
 
-// Lack reports whether a peer has seen a transaction that the disk does not have (rule 35).
+// Lack reports whether a peer has seen a transaction that the disk does not have (rule DiskRollback).
 func (c Counts) Lack(seen uint64) bool { return seen > c.Found && (seen < c.First || seen > c.Latest) }
 
 // Rollback describes our disk when a peer has detected that it was rolled back.
@@ -22,13 +22,13 @@ type SetBack struct {
 }
 
 // KeepsState reports whether the generations choose the source of the full resync. Otherwise the disk becomes
-// Inconsistent (rule 35).
+// Inconsistent (rule DiskRollback).
 func (s SetBack) KeepsState() bool {
 	return s.InUse || s.PeerDiscards || s.OtherGeneration && !s.HasGoodPrimary
 }
 
 // KeepsConnection reports whether a connection stays up after the rollback was detected. The other connections are
-// dropped, because their handshakes relied on wrong data (rule 35).
+// dropped, because their handshakes relied on wrong data (rule DiskRollback).
 func (s SetBack) KeepsConnection(replicates, foundUsOut bool) bool {
 	return s.InUse && replicates && !foundUsOut
 }

@@ -2,7 +2,7 @@ package cluster
 
 import "testing"
 
-// Rule 35 detects a rollback by the sequence number.
+// Rule DiskRollback detects a rollback by the sequence number.
 func TestCountsLack(t *testing.T) {
 	attached, written := Counts{Found: 10, Latest: 10}, Counts{Found: 10, First: 1000, Latest: 1005}
 	for _, c := range []struct {
@@ -26,7 +26,7 @@ func TestCountsLack(t *testing.T) {
 	}
 }
 
-// Rule 35 says what becomes of a disk that was rolled back.
+// Rule DiskRollback says what becomes of a disk that was rolled back.
 func TestSetBack(t *testing.T) {
 	for _, c := range []struct {
 		name                        string

@@ -8,7 +8,7 @@ import (
 
 // This file keeps the generations from forking when one of two Primaries is lost.
 
-// Proposal is the generation that one of two Primaries has last announced as its next one (rule 27).
+// Proposal is the generation that one of two Primaries has last announced as its next one (rule DualPrimaryData).
 //
 // Such a Primary begins the generation only when all peers have answered. If it then loses a node that gets its writes,
 // it proposes another generation, or begins another one before it answers a write. It tells each node that it has begun
@@ -69,7 +69,7 @@ const (
 	AdoptStray // It announces the data of the stray follower.
 )
 
-// Next returns what the survivor does (rule 27).
+// Next returns what the survivor does (rule DualPrimaryData).
 func (s Survivor) Next() Recovery {
 	switch {
 	case s.HasGoodDisk && (s.Waiting || s.HasStray):

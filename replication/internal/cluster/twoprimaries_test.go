@@ -7,7 +7,7 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// Rule 27 keeps track of the generation that one of two Primaries proposes.
+// Rule DualPrimaryData keeps track of the generation that one of two Primaries proposes.
 func TestProposal(t *testing.T) {
 	const present, next = 10, 20
 	const leads = standing.Primary | standing.Leads
@@ -38,7 +38,7 @@ func TestProposal(t *testing.T) {
 	}
 }
 
-// Rule 27 says how a Primary goes on after it has lost the other.
+// Rule DualPrimaryData says how a Primary goes on after it has lost the other.
 func TestSurvivor(t *testing.T) {
 	for survivor, want := range map[Survivor]Recovery{
 		{}:                                   Proceed,

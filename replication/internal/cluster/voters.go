@@ -9,9 +9,9 @@ import (
 
 // This file decides how each node is counted for quorum. Package quorum does the counting.
 
-// OwnVote returns how our own node is counted (rule 24). client says that it is meant to have no disk. Such a node
-// counts as a client as soon as it begins to detach, because its disk would otherwise raise the minimum redundancy for
-// that moment.
+// OwnVote returns how our own node is counted (rule QuorumCount). client says that it is meant to have no disk. Such a
+// node counts as a client as soon as it begins to detach, because its disk would otherwise raise the minimum redundancy
+// for that moment.
 func OwnVote(disk state.Disk, client bool) quorum.Vote {
 	switch {
 	case disk == state.UpToDate:
@@ -37,8 +37,8 @@ type Voter struct {
 	Quorumless bool // It had lost quorum before we did, or the record has dropped it.
 }
 
-// Vote returns how the peer is counted (rule 24). With a minimum redundancy, a node without quorum is still counted,
-// because otherwise fewer copies would be enough.
+// Vote returns how the peer is counted (rule QuorumCount). With a minimum redundancy, a node without quorum is still
+// counted, because otherwise fewer copies would be enough.
 func (v Voter) Vote(conf quorum.Conf) quorum.Vote {
 	switch {
 	case v.Barred:
@@ -70,8 +70,8 @@ type Departure struct {
 	LeftPrimary bool       // We are Primary, and the peer was not.
 }
 
-// Excludes reports whether the peer is excluded from the quorum count (rule 24). If the peer need not store Outdated
-// first, the states decide, as in DRBD.
+// Excludes reports whether the peer is excluded from the quorum count (rule QuorumCount). If the peer need not store
+// Outdated first, the states decide, as in DRBD.
 func (d Departure) Excuses() bool {
 	switch {
 	case !d.InOrder || d.Disk < state.Inconsistent:
@@ -95,7 +95,7 @@ type Electorate struct {
 func (e Electorate) Staying() nodes.Set { return e.Present & e.Disks &^ e.Leaving }
 
 // Spare returns the nodes that should not be voters, so that the Primary keeps its majority wherever DRBD's count gives
-// it quorum (rule 25). quorate says whether that count gives quorum to the disks that stay.
+// it quorum (rule SpareVoters). quorate says whether that count gives quorum to the disks that stay.
 //
 // A node that is leaving is never made a voter. The only other nodes that are dropped are absent, and cannot be made
 // voters either. So no record undoes the change of the previous one, and the changes come to an end.

@@ -8,7 +8,7 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// Rule 24 says what the node itself counts for.
+// Rule QuorumCount says what the node itself counts for.
 func TestOwnVote(t *testing.T) {
 	for _, c := range []struct {
 		disk   state.Disk
@@ -28,7 +28,7 @@ func TestOwnVote(t *testing.T) {
 	}
 }
 
-// Rule 24 says what a peer counts for.
+// Rule QuorumCount says what a peer counts for.
 func TestVote(t *testing.T) {
 	for _, c := range []struct {
 		Voter
@@ -52,7 +52,7 @@ func TestVote(t *testing.T) {
 	}
 }
 
-// Rule 24 says when an absent peer drops out of the count.
+// Rule QuorumCount says when an absent peer drops out of the count.
 func TestExcuses(t *testing.T) {
 	for departure, want := range map[Departure]bool{
 		{Disk: outdated, Pledged: true, NeedsPledge: true}:                      false,
@@ -69,7 +69,7 @@ func TestExcuses(t *testing.T) {
 	}
 }
 
-// Rule 25 says which voters a Primary drops. The table has three voters, of which node 0 is the Primary.
+// Rule SpareVoters says which voters a Primary drops. The table has three voters, of which node 0 is the Primary.
 func TestSpare(t *testing.T) {
 	of := nodes.Of
 	all, two := of(0, 1, 2), of(0, 1)

@@ -29,10 +29,11 @@ func (l *Lineage) PartnerLost() { l.isDue = true }
 func (l *Lineage) OwnDiskLost() { l.isDue = true }
 
 // SuccessorRecorded notes that the record names a next generation from an earlier attempt. Another disk may have that
-// one too, and would miss the next write (rule 5).
+// one too, and would miss the next write (rule AgreeFirst).
 func (l *Lineage) SuccessorRecorded() { l.isDue = true }
 
-// AdminAsked notes new-current-uuid on a Primary with a record, which has to agree on the generation first (rule 5).
+// AdminAsked notes new-current-uuid on a Primary with a record, which has to agree on the generation first (rule
+// AgreeFirst).
 func (l *Lineage) AdminAsked() { l.isDue = true }
 
 // ownGeneration names the generation that this node has last begun as Primary. The zero value names none.

@@ -22,7 +22,7 @@ type Cluster struct {
 	// These fields count before the generation has begun.
 	AnyLacks      bool // Some node is not known to get all writes.
 	MustPropose   bool // There is a second Primary, and the peers have not heard which generation we will begin.
-	AwaitsRecord  bool // No record that counts names the next generation yet (rule 5).
+	AwaitsRecord  bool // No record that counts names the next generation yet (rule AgreeFirst).
 	HasDrawn      bool // We have drawn a generation for that record.
 	AwaitsAnswers bool // A peer has yet to answer, or the other Primary goes first.
 
@@ -30,7 +30,7 @@ type Cluster struct {
 	Stable           bool // The generation is on stable storage on our disk and on all followers.
 	OnGoodDisk       bool // Our disk or a peer's is UpToDate.
 	NeedsInformants  bool // The quorum may rest on a node that does not follow us, or a record has to name the generation.
-	AwaitsInformants bool // Such a node has yet to answer, or that record does not count yet (rule 6).
+	AwaitsInformants bool // Such a node has yet to answer, or that record does not count yet (rule ConfirmedWrites).
 	HasSuccessor     bool // The record already names the generation after it, and no other Primary is going to begin that.
 }
 
@@ -51,8 +51,8 @@ const (
 	Finish             // Writes may be answered in the generation.
 )
 
-// NextStep returns the next step (rule 20). The Primary first asks whether the remaining peers are really there. If they
-// are gone too, other nodes may go on without it, and its generation would be a split brain.
+// NextStep returns the next step (rule NewGeneration). The Primary first asks whether the remaining peers are really
+// there. If they are gone too, other nodes may go on without it, and its generation would be a split brain.
 func (l *Lineage) NextStep(g *Cluster) Step {
 	switch l.stage {
 	case Wanted, Asking:

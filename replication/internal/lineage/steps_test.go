@@ -2,7 +2,7 @@ package lineage
 
 import "testing"
 
-// Rule 20 takes a Primary through the beginning of a generation.
+// Rule NewGeneration takes a Primary through the beginning of a generation.
 func TestNextStep(t *testing.T) {
 	type g = Cluster
 	for _, c := range []struct {

@@ -1,11 +1,11 @@
 package record
 
-// This file detects a vote that was rolled back to an older copy, as by the snapshot of a machine (rule 42). Such a
-// vote has forgotten promises and records that other nodes rely on, but still has the identity under which it made
-// them.
+// This file detects a vote that was rolled back to an older copy, as by the snapshot of a machine (rule VoteCounter).
+// Such a vote has forgotten promises and records that other nodes rely on, but still has the identity under which it
+// made them.
 //
 // So a vote has a counter. A node reports the counter only after it has stored it, and the peers store the highest
-// value that they have heard. A node that reports less than a peer has seen has lost its vote (rule 10).
+// value that they have heard. A node that reports less than a peer has seen has lost its vote (rule VoterIdentity).
 
 // Counter is the highest count that has been seen of a vote. The zero Counter means that none has.
 type Counter struct {
@@ -28,8 +28,8 @@ func (c Counts) lack(seen uint64) bool {
 	return seen > c.Latest || c.LeapFrom < seen && seen < c.LeapTo
 }
 
-// Counters is what a node keeps on stable storage for rule 42. It is stored apart from the vote, so no record waits
-// for it.
+// Counters is what a node keeps on stable storage for rule VoteCounter. It is stored apart from the vote, so no record
+// waits for it.
 type Counters struct {
 	Own OwnCounter
 

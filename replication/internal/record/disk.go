@@ -3,7 +3,7 @@ package record
 import "github.com/urbd/urbd/replication/internal/nodes"
 
 // This file verifies a node's vote against its own disk. The two lie on different storage, so either can be rolled back
-// without the other (rules 15 and 37).
+// without the other (rules EndOfRecord and OldVote).
 
 // Disk is what a vote remembers of its node's disk. The zero Disk stands for a disk that the vote has never seen.
 type Disk struct {
@@ -20,7 +20,7 @@ type DiskFacts struct {
 	StemsFromRecord bool // It descends from the Gen of the newest record.
 	StemsFromVote   bool // It descends from the Gen of Node.Remembered.
 
-	IsDoubted bool // It was restored from an image, and an absent disk may have later writes (rule 35).
+	IsDoubted bool // It was restored from an image, and an absent disk may have later writes (rule DiskRollback).
 
 	Alike nodes.Set // The connected nodes whose disk has that generation, this one included.
 	Apart nodes.Set // The nodes that the meta data call Outdated, or behind that generation.
@@ -91,9 +91,9 @@ func (n *Node) diskWasSetBack(d *DiskFacts) bool {
 	}
 }
 
-// SuspectsVote reports whether this node is the only voter of a record that is older than its disk (rule 37). The other
-// nodes may have made newer records long ago. With more voters the rule is not needed, because an election then gets
-// the newest record from another voter (rule 3).
+// SuspectsVote reports whether this node is the only voter of a record that is older than its disk (rule OldVote). The
+// other nodes may have made newer records long ago. With more voters the rule is not needed, because an election then
+// gets the newest record from another voter (rule Election).
 func (n *Node) DoubtsVote() bool {
 	return n.disk.outranVote && n.newest.Voters == nodes.Of(n.self) && n.obeys(ruleOldVote)
 }

@@ -2,7 +2,7 @@ package record
 
 import "github.com/urbd/urbd/replication/internal/nodes"
 
-// This file decides when a node ends a record without a command (rule 15). Each reason is something that an
+// This file decides when a node ends a record without a command (rule EndOfRecord). Each reason is something that an
 // administrator has done. The commands that end a record, and the peers that report its end, lead to Node.End directly.
 
 // Reason says why a record ends.
@@ -17,14 +17,14 @@ const (
 	LeftOver               // Only our vote has this record. It is dropped, and no end is announced.
 )
 
-// Surroundings are what rule 15 needs to know about the rest of the node.
+// Surroundings are what rule EndOfRecord needs to know about the rest of the node.
 type Surroundings struct {
 	HasObstacle    bool // The options or a connected peer allow no record.
 	CountsMajority bool // The resource goes by the rules of a cluster, and has quorum majority.
 
 	InUse     bool // This node is Primary, or was so until its daemon was replaced.
 	Candidate bool // This node is being promoted.
-	Replaced  bool // This node is in use, and another node was promoted later (rule 13).
+	Replaced  bool // This node is in use, and another node was promoted later (rule ReplacedPrimary).
 	Fenced    bool // This node is in use, its fence-peer handler has succeeded, and DRBD's count gives quorum.
 
 	Members nodes.Set // The record seems to need a repair, and we have asked the peers for their status reports.
@@ -35,7 +35,7 @@ type Surroundings struct {
 	AnotherMayWrite bool // Another node is Primary, or may still be.
 }
 
-// Ending is the state that a node keeps for rule 15. It is kept in memory only.
+// Ending is the state that a node keeps for rule EndOfRecord. It is kept in memory only.
 type Ending struct {
 	doubts  bool     // The record seems to need a repair, and we have asked the peers for their status reports.
 	doubted Position // The record about which we have asked them.
@@ -71,7 +71,7 @@ func (e *Ending) Judge(n *Node, s *Surroundings) (why Reason, ask bool) {
 func (n *Node) needForRepair(s *Surroundings) Reason {
 	foreign, otherDisks := n.ofOtherLineages(s.Members), s.Disks&^nodes.Of(n.self)
 	switch {
-	case s.Replaced: // Without the record we would go on as Primary (rule 13).
+	case s.Replaced: // Without the record we would go on as Primary (rule ReplacedPrimary).
 	case !s.InUse && IsMajority(foreign, n.newest.Voters):
 		return LeftOver
 	case !s.AllDisks || s.CurrentDisk || s.AnotherMayWrite:

@@ -6,7 +6,8 @@ import (
 	"github.com/urbd/urbd/replication/internal/nodes"
 )
 
-// This file has the table of rule 15. Node a judges, in a cluster of three disks whose record has all of them as voters.
+// This file has the table of rule EndOfRecord. Node a judges, in a cluster of three disks whose record has all of them
+// as voters.
 
 // endCase is what the rule looks at. At first a is the Primary of a whole cluster.
 type endCase struct {

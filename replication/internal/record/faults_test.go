@@ -48,7 +48,8 @@ var faults = []struct {
 const (
 	takenOverByB = "b is to be promoted; settle bc; b becomes Primary on the disk of b; settle bc"
 
-	// A real node is a current voter of the generations that it has heard of. Under a record a restart ends that (rule 26).
+	// A real node is a current voter of the generations that it has heard of. Under a record a restart ends that (rule
+	// CurrentVoters).
 	cForgets = "c loses power; b and c connect; a lease goes by"
 
 	aLeavesB  = "a loses b; b notices that a has gone"

@@ -2,7 +2,8 @@ package record
 
 import "github.com/urbd/urbd/replication/internal/nodes"
 
-// This file keeps a Primary that has been replaced from answering reads (rules 11, 12 and 32).
+// This file keeps a Primary that has been replaced from answering reads (rules ReadLease, RestartDelay and
+// SecondLease).
 
 const (
 	// Lease is the time in nanoseconds for which a voter that has granted a lease promises no other node a term.
@@ -29,8 +30,8 @@ type lease struct {
 	validUntil int64
 }
 
-// awaitFormerLease implements rule 12. The node may have granted a lease just before it was restarted, so it acts as if
-// it had.
+// awaitFormerLease implements rule RestartDelay. The node may have granted a lease just before it was restarted, so it
+// acts as if it had.
 func (n *Node) awaitFormerLease(now int64) {
 	if n.vote.Promised != 0 && n.vote.Promised.Owner() != n.self {
 		n.lease.toOwner.until = now + Lease

@@ -15,8 +15,8 @@ func (n *Node) ConfiguredOn(peers nodes.Set) (set nodes.Set) {
 	return set
 }
 
-// Blockers are the nodes that keep a first record from being made (rule 14). A node is in the first set that applies to
-// it.
+// Blockers are the nodes that keep a first record from being made (rule FirstRecord). A node is in the first set that
+// applies to it.
 type Hindrances struct {
 	Absent   nodes.Set // They are not connected.
 	Unfit    nodes.Set // Their options, or one of their other peers, allow no record.

@@ -61,8 +61,8 @@ type Facts struct {
 	Fits bool      // The options allow records.
 	Mesh nodes.Set // All configured nodes, this one included.
 
-	// Shown is the generation that applications see. It is 0 unless that generation is current (rule 7),
-	// and stable on all disks that get the writes. Of a Secondary it is the generation of all disks, or 0.
+	// Shown is the generation that applications see. It is 0 unless that generation is current (rule CurrentData), and
+	// stable on all disks that get the writes. Of a Secondary it is the generation of all disks, or 0.
 	Shown uint64
 	Fresh uint64 // A generation to begin after Shown, or 0.
 
@@ -122,7 +122,7 @@ func Start(self int, stored Vote, seed uint64, now int64) Node {
 	return n
 }
 
-// takeNewIdentity gives the vote a new identity, under which no record lists it yet (rule 10).
+// takeNewIdentity gives the vote a new identity, under which no record lists it yet (rule VoterIdentity).
 func (n *Node) takeNewIdentity() {
 	n.seed = mix(n.seed + 1)
 	n.vote.Identity = Identity(n.seed) | 1
@@ -161,7 +161,7 @@ func (n *Node) InForce() bool { return n.newest.Exists() }
 // HasNews reports whether the node has anything to report that a peer must know even without quorum.
 func (n *Node) HasNews() bool { return n.InForce() || n.vote.Ended != 0 }
 
-// End gives up the record, and has all other nodes do so when they hear of it (rule 15).
+// End gives up the record, and has all other nodes do so when they hear of it (rule EndOfRecord).
 func (n *Node) End() {
 	if n.InForce() {
 		n.vote.Ended = n.newest.Lineage
@@ -178,7 +178,7 @@ func (n *Node) dropLineage() {
 // setNewest makes r the highest record that the node knows.
 func (n *Node) setNewest(r *Record) {
 	if r.Voters != n.newest.Voters || r.StandIn != n.newest.StandIn {
-		n.dropLease() // A lease must come from the voters of the newest record (rule 11).
+		n.dropLease() // A lease must come from the voters of the newest record (rule ReadLease).
 	}
 	n.newest, n.pair.agree, n.pair.theirs = *r, 0, Consent{}
 }
@@ -191,7 +191,7 @@ func (n *Node) identity(node int) Identity {
 	return n.peers.identities[node]
 }
 
-// votesIn returns those of the given nodes that vote in a record under their present identity (rule 10).
+// votesIn returns those of the given nodes that vote in a record under their present identity (rule VoterIdentity).
 func (n *Node) votesIn(r *Record, set nodes.Set) (votes nodes.Set) {
 	for rest := set & r.Voters; rest != 0; rest &= rest - 1 {
 		node := lowest(rest)
@@ -222,8 +222,8 @@ func (n *Node) Unstored(members nodes.Set) nodes.Set {
 	return n.votesIn(&n.newest, with(members&n.peers.broken, n.self, n.store.broken))
 }
 
-// Lost returns the voters among this node and the given peers that have lost their vote. The newest record knows
-// them under another identity than they have now (rule 10).
+// Lost returns the voters among this node and the given peers that have lost their vote. The newest record knows them
+// under another identity than they have now (rule VoterIdentity).
 func (n *Node) Lost(members nodes.Set) nodes.Set {
 	here := with(members&n.peers.heard, n.self, true)
 	return here & n.newest.Voters &^ n.votesIn(&n.newest, here)

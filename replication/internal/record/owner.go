@@ -16,7 +16,7 @@ type owner struct {
 
 	promised nodes.Set // These peers have our term on stable storage.
 	accepted nodes.Set // These have our last record on stable storage.
-	loyal    nodes.Set // These follow us (rule 8).
+	loyal    nodes.Set // These follow us (rule Loyalty).
 
 	counted    counted
 	restsUntil int64 // A Secondary that has lost its term asks for no other before this time.
@@ -41,7 +41,7 @@ type counted struct {
 // grows with the node-id, so that they do not ask again at the same time.
 const restAfterLoss = 50e6
 
-// loseTerm gives up a term because there is a higher one (rule 16).
+// loseTerm gives up a term because there is a higher one (rule PreVote).
 func (n *Node) loseTerm(now int64) {
 	if n.dropClaim(); !n.owner.serves {
 		n.owner.restsUntil = now + restAfterLoss*int64(1+n.self)
@@ -64,8 +64,8 @@ func (n *Node) nameSelf(r *Record, wish Wish) {
 	r.Primary, n.pair.restarted, n.pair.restsTill = uint8(n.self), false, 0
 }
 
-// withdraw takes back a promotion that has not come about, so that the former Primary may go on (rule 18).
-// The record need not count: what it says is true, whoever hears of it.
+// withdraw takes back a promotion that has not come about, so that the former Primary may go on (rule Withdrawal). The
+// record need not count: what it says is true, whoever hears of it.
 func (n *Node) withdraw() {
 	if o := &n.owner; o.rises && n.newest.Term == o.claim {
 		r := n.newest
@@ -110,14 +110,14 @@ func (n *Node) followWish(f *Facts) {
 	}
 }
 
-// Replaced reports whether another node than this one was promoted last, or has gone on without it. A
-// Primary of which that is true never answers a request again (rules 13 and 30).
+// Replaced reports whether another node than this one was promoted last, or has gone on without it. A Primary of which
+// that is true never answers a request again (rules ReplacedPrimary and Separation).
 func (n *Node) Replaced() bool {
 	last := int(n.newest.Primary)
 	return n.InForce() && last != n.self && last != Nobody && !n.isStillSecond() && n.obeys(ruleReplacedPrimary)
 }
 
-// mayFound reports whether all configured nodes are there, and could keep a first record (rule 14).
+// mayFound reports whether all configured nodes are there, and could keep a first record (rule FirstRecord).
 func (n *Node) mayFound(f *Facts) bool {
 	all := nodes.Of(n.self)
 	for rest := f.Members &^ n.peers.broken; rest != 0; rest &= rest - 1 {
@@ -126,8 +126,8 @@ func (n *Node) mayFound(f *Facts) bool {
 	return f.Fits && !n.store.broken && count(f.Mesh) > 1 && all == f.Mesh
 }
 
-// mayTend reports whether this Secondary is the one to make a first record, or to bring the voters up
-// to date (rule 17).
+// mayTend reports whether this Secondary is the one to make a first record, or to bring the voters up to date (rule
+// Maintenance).
 func (n *Node) mayTend(f *Facts) bool {
 	spareOthers := f.Spare &^ nodes.Of(n.self) // A node that is to be dropped may not know so.
 	switch {
@@ -176,7 +176,8 @@ func (n *Node) wantsTerm(f *Facts) bool {
 	return n.mayTakeOver() && n.HasMajority(f.Members) // Otherwise it would yield again as soon as it has won.
 }
 
-// couldWin is the pre-vote. It keeps a node from disturbing the others with a term that they would refuse (rule 16).
+// couldWin is the pre-vote. It keeps a node from disturbing the others with a term that they would refuse (rule
+// PreVote).
 func (n *Node) couldWin(f *Facts) bool {
 	willing := n.peers.free | nodes.Of(n.self)
 	if !n.InForce() {
@@ -186,7 +187,7 @@ func (n *Node) couldWin(f *Facts) bool {
 }
 
 // proposeFirst proposes the first record of a term when the election is won. That record repeats the highest one that
-// the voters have reported (rule 3), or begins a new incarnation (rule 14).
+// the voters have reported (rule Election), or begins a new incarnation (rule FirstRecord).
 func (n *Node) proposeFirst(f *Facts) {
 	o, r := &n.owner, n.newest
 	if n.store.stable.promised != o.claim {
@@ -216,7 +217,7 @@ func (n *Node) propose(r Record) {
 	n.owner.proposes, n.owner.accepted = true, 0
 }
 
-// lastCounts reports whether a majority of its own voters have stored our last record (rule 1).
+// lastCounts reports whether a majority of its own voters have stored our last record (rule MajorityCommit).
 func (n *Node) lastCounts() bool {
 	o, r := &n.owner, &n.newest
 	if o.counted.is && o.counted.number == r.Number {
@@ -226,7 +227,7 @@ func (n *Node) lastCounts() bool {
 	return n.carry(r, accepted) || accepted != 0 && !n.obeys(ruleMajorityCommit)
 }
 
-// proposeNext proposes one change, if any is due. The record before it counts (rule 4).
+// proposeNext proposes one change, if any is due. The record before it counts (rule OneAtATime).
 func (n *Node) proposeNext(f *Facts) {
 	r := n.newest
 	stable, fresh := n.generations(f)
@@ -255,13 +256,13 @@ func (n *Node) serves() bool { return n.owner.serves || n.pair.beside != 0 }
 // term returns the term that the node asks for, owns or works in, or 0.
 func (n *Node) term() Term { return max(n.owner.claim, n.pair.beside) }
 
-// IsCurrent reports whether a disk of the generation gen has every answered write (rule 7). descends says
+// IsCurrent reports whether a disk of the generation gen has every answered write (rule CurrentData). descends says
 // whether that generation is known to descend from the record's.
 func (n *Node) IsCurrent(gen uint64, descends bool) bool {
 	return !n.InForce() || n.newest.Names(gen) || descends || !n.obeys(ruleCurrentData)
 }
 
-// Successor returns the generation that the Primary may begin after gen, or 0 if there is none yet (rule 5).
+// Successor returns the generation that the Primary may begin after gen, or 0 if there is none yet (rule AgreeFirst).
 func (n *Node) Successor(gen uint64) uint64 {
 	if c := &n.owner.counted; n.Elected() && c.gen == gen && n.newest.Gen == gen && n.newest.Next == c.next {
 		return c.next
@@ -269,19 +270,19 @@ func (n *Node) Successor(gen uint64) uint64 {
 	return 0
 }
 
-// Confirms reports whether a record counts that names gen as its generation, and no successor (rule 6).
+// Confirms reports whether a record counts that names gen as its generation, and no successor (rule ConfirmedWrites).
 func (n *Node) Confirms(gen uint64) bool {
 	c := &n.owner.counted
 	return n.Elected() && (c.gen == gen && c.next == 0 || !n.obeys(ruleConfirmedWrites))
 }
 
-// MayWrite reports whether the Primary may begin a write in a generation, which it sends to the given
-// peers (rules 6 and 8).
+// MayWrite reports whether the Primary may begin a write in a generation, which it sends to the given peers (rules
+// ConfirmedWrites and Loyalty).
 func (n *Node) MayWrite(gen uint64, members nodes.Set) bool {
 	return n.Confirms(gen) && n.Leads(members)
 }
 
-// Leads reports whether the node is elected, and the given peers follow it (rule 8).
+// Leads reports whether the node is elected, and the given peers follow it (rule Loyalty).
 func (n *Node) Leads(members nodes.Set) bool {
 	return n.Elected() && (members&^n.owner.loyal == 0 || !n.obeys(ruleLoyalty))
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/urbd/urbd/replication/internal/nodes"
 )
 
-// This file checks that the rules never get stuck (promise 3). Whatever has happened, the Primaries must be able to
-// work once all nodes are connected and all leases have ended.
+// This file checks that the rules never get stuck (guarantee Convergence). Whatever has happened, the Primaries must be
+// able to work once all nodes are connected and all leases have ended.
 
 // calmLeases is how many leases may go by after the last fault before a Primary has to work.
 const calmLeases = 4
@@ -34,7 +34,7 @@ func (w *world) endFaults() {
 }
 
 // keepOneCandidate lets all promotions but one fail, as a transaction does among connected nodes. Here two candidates
-// could outbid each other for ever, because the rests of rule 16 all end at the same time.
+// could outbid each other for ever, because the rests of rule PreVote all end at the same time.
 func (w *world) keepOneCandidate() {
 	first := slices.IndexFunc(w.nodes[:], func(m machine) bool { return m.wish == Rise })
 	for i := first + 1; i < size; i++ {
@@ -77,7 +77,7 @@ func (w world) checkProgress() {
 }
 
 // checkTwoDisks fails if a node knows a record in which two disks that have their votes would be no majority without
-// their tie-breaker (promise 5).
+// their tie-breaker (guarantee FaultIsolation).
 func (w *world) checkTwoDisks(n *Node) {
 	if w.disks != twoAndOne || w.diskLostVote || w.clientDropsAll || w.admin != (admin{}) || n.without != 0 || !n.InForce() {
 		return

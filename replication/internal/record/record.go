@@ -31,7 +31,7 @@ const maxNodes = 32
 // Nobody is the Primary of a record that was made without one.
 const Nobody = maxNodes
 
-// Identity names a node's vote. A node that loses its vote takes a new identity (rule 10). It is never 0.
+// Identity names a node's vote. A node that loses its vote takes a new identity (rule VoterIdentity). It is never 0.
 type Identity uint32
 
 // Term is a period in which one node, its owner, may propose records. It consists of a count, 24 bits of
@@ -53,7 +53,7 @@ func (t Term) Owner() int { return int(t % maxNodes) }
 
 func (t Term) String() string { return fmt.Sprintf("%d.%d", t>>countFrom, t.Owner()) }
 
-// Position orders records: by term, and then by their number within the term (rule 1).
+// Position orders records: by term, and then by their number within the term (rule MajorityCommit).
 type Position struct {
 	Term   Term
 	Number uint32

@@ -18,7 +18,7 @@ type Report struct {
 
 	Claims Term // The term that the sender owns, asks for or works in, or 0.
 	Serves bool // The sender is Primary, or about to be.
-	Loyal  bool // The sender has promised the receiver's term, and promises no other node one (rule 8).
+	Loyal  bool // The sender has promised the receiver's term, and promises no other node one (rule Loyalty).
 	Free   bool // The sender would promise the receiver a new term.
 	Broken bool // The sender cannot store its vote.
 
@@ -36,7 +36,7 @@ type Report struct {
 	Counts   bool // It has proposed Newest, and that record counts.
 	Consent  Consent
 
-	// These are about votes that were rolled back (rule 42).
+	// These are about votes that were rolled back (rule VoteCounter).
 	VoteCounts Counts  // The stored counts of the sender's vote.
 	Seen       Counter // The highest counter that the sender has heard from the receiver.
 	Ticks      uint32  // It changes while the sender's volume is written. The caller sets it, and no rule reads it.
@@ -87,7 +87,7 @@ func (n *Node) Hear(peer int, r *Report) {
 	o.loyal = with(o.loyal, peer, promised && r.Loyal)
 	n.lease.grants = with(n.lease.grants, peer, promised && r.Grant != 0 && r.Grant == n.lease.ask)
 	if g := n.grantOf(peer); !r.Serves && g != nil {
-		g.until = 0 // The peer has given the lease back (rule 11).
+		g.until = 0 // The peer has given the lease back (rule ReadLease).
 	}
 }
 
@@ -103,7 +103,8 @@ func (n *Node) IsNews(r *Report) bool {
 	return isLater || r.Ended == n.newest.Lineage || isOurCount && n.countsOf(n.vote.Identity).lack(r.Seen.Count)
 }
 
-// adoptNewer adopts a higher record from a report, or the end of our record's incarnation (rules 1 and 15).
+// adoptNewer adopts a higher record from a report, or the end of our record's incarnation (rules MajorityCommit and
+// EndOfRecord).
 func (n *Node) learn(r *Report) {
 	theirs := &r.Newest
 	switch {

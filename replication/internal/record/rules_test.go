@@ -17,7 +17,7 @@ func played(disks nodes.Set, steps string) *world {
 	return w
 }
 
-// Rule 9: the disks vote, and one tie-breaker if their number is even.
+// Rule OneVoterChange: the disks vote, and one tie-breaker if their number is even.
 func TestFirstVoters(t *testing.T) {
 	for _, c := range []struct{ disks, tieBreakers, want nodes.Set }{
 		{0b11, 0, 0b11}, {0b11, 0b1100, 0b111}, {0b111, 0b1000, 0b111}, {0b11110, 0b100001, 0b11111}, {0b10, 0b1, 0b10},
@@ -28,7 +28,7 @@ func TestFirstVoters(t *testing.T) {
 	}
 }
 
-// Rules 14 and 15: the end of a record reaches all nodes, and a new one needs all of them.
+// Rules FirstRecord and EndOfRecord: the end of a record reaches all nodes, and a new one needs all of them.
 func TestEndAndNewLineage(t *testing.T) {
 	w := played(three, cutAC+"; "+cutBC)
 	old := w.nodes[0].rules.Newest().Lineage

@@ -156,8 +156,8 @@ func TestWhatEachRuleAllows(t *testing.T) {
 	}
 }
 
-// Rules 19 to 28 belong to the layer below the record, and have their tables in package cluster. Rules 14 to 18 are not
-// for safety. end_test.go has the reasons of rule 15.
+// The numbers between ruleWithdrawal and ruleSecondPrimary are not used. The rules from FirstRecord to Withdrawal are
+// not for safety. end_test.go has the reasons of the rule EndOfRecord.
 func TestEachRuleHasARow(t *testing.T) {
 	for number := ruleMajorityCommit; number <= ruleConsent; number++ {
 		rows := forbidding

@@ -2,9 +2,9 @@ package record
 
 import "github.com/urbd/urbd/replication/internal/nodes"
 
-// This file lets two nodes be Primary at the same time, as in a live migration (rules 29 to 33). One of them
-// owns the term and proposes all records. The other, the second Primary, works in that term for as long as
-// the two are connected. Whichever of them goes on without the other needs a new term.
+// This file lets two nodes be Primary at the same time, as in a live migration ("Two Primaries" in
+// docs/internals/protocol.md). One of them owns the term and proposes all records. The other, the second Primary, works
+// in that term for as long as the two are connected. Whichever of them goes on without the other needs a new term.
 
 // Pairing says whether a record has a second Primary.
 type Pairing uint8
@@ -16,7 +16,8 @@ const (
 	Apart                   // Record.Second was Primary too, and Record.Primary has gone on without it.
 )
 
-// Consent is what a second Primary tells the owner about the generations and voters of the newest record (rule 33).
+// Consent is what a second Primary tells the owner about the generations and voters of the newest record (rule
+// Consent).
 type Consent struct {
 	Stable bool   // Next is stable on all disks that get the sender's writes.
 	NoData bool   // The sender's applications see no data at present.
@@ -85,15 +86,15 @@ func (n *Node) restEnds() int64 {
 	return n.pair.restsTill
 }
 
-// isStillSecond reports whether the newest record lets this node be the second Primary, now or when it is
-// admitted again (rule 30).
+// isStillSecond reports whether the newest record lets this node be the second Primary, now or when it is admitted
+// again (rule Separation).
 func (n *Node) isStillSecond() bool {
 	r := &n.newest
 	return int(r.Second) == n.self && (r.Pairing == Together || r.Pairing == Apart && n.pair.restarted)
 }
 
 // lacksPartner reports whether the other Primary has reported, but gets none of our writes yet, because its connection
-// is still in the handshake. Neither of the two may act until they replicate or separate (rule 29).
+// is still in the handshake. Neither of the two may act until they replicate or separate (rule SecondPrimary).
 func (n *Node) lacksPartner() bool { return n.partner()&n.pair.unmet != 0 }
 
 // stays reports whether this node is Primary, or was so until its daemon was replaced, and may go on.
@@ -117,7 +118,7 @@ func (n *Node) joins(peer int) bool {
 	return n.hosts().Has(peer) && (n.pair.left == 0 || n.peers.claims[peer] != n.pair.left)
 }
 
-// workBeside begins and ends the work of a second Primary, and reports whether this node is one (rule 29).
+// workBeside begins and ends the work of a second Primary, and reports whether this node is one (rule SecondPrimary).
 func (n *Node) workBeside(f *Facts) bool {
 	p, r, term := &n.pair, &n.newest, n.vote.Promised
 	owner := term.Owner()
@@ -153,7 +154,7 @@ func (n *Node) stopBeside() {
 	n.resign()
 }
 
-// separate ends the work in a term that two Primaries have shared (rule 30).
+// separate ends the work in a term that two Primaries have shared (rule Separation).
 func (n *Node) part() {
 	o := &n.owner
 	switch {
@@ -236,18 +237,18 @@ func (n *Node) changeSecond(r *Record) bool {
 	return true
 }
 
-// partnerAgrees reports whether there is no second Primary, or one that knows the newest record (rule 33).
+// partnerAgrees reports whether there is no second Primary, or one that knows the newest record (rule Consent).
 func (n *Node) partnerAgrees() bool { return n.partner()&^n.pair.agree == 0 || !n.obeys(ruleConsent) }
 
-// costsPartnerItsMajority reports whether the second Primary reaches a majority of the voters now, and would reach
-// no majority of the given ones (rule 33). The two Primaries meet a node that comes back at different times.
+// costsPartnerItsMajority reports whether the second Primary reaches a majority of the voters now, and would reach no
+// majority of the given ones (rule Consent). The two Primaries meet a node that comes back at different times.
 func (n *Node) costsPartnerItsMajority(voters, members nodes.Set) bool {
 	reached := ^(nodes.Set(n.pair.theirs.Misses) | n.Lost(members) | n.Unstored(members))
 	return IsMajority(reached, n.newest.Voters) && !IsMajority(reached, voters)
 }
 
-// generations returns the generation that the record is to name, and one to begin after it. Either may be 0.
-// With two Primaries, a generation has to be stable for each of them that has data (rule 33).
+// generations returns the generation that the record is to name, and one to begin after it. Either may be 0. With two
+// Primaries, a generation has to be stable for each of them that has data (rule Consent).
 func (n *Node) generations(f *Facts) (stable, fresh uint64) {
 	r, theirs := &n.newest, &n.pair.theirs
 	if n.partner() == 0 {
@@ -266,8 +267,8 @@ func (n *Node) generations(f *Facts) (stable, fresh uint64) {
 	return r.Gen, theirs.Fresh
 }
 
-// isBoundToSecond reports whether a connected node works as the second Primary in the term that we have
-// promised. We then take part in no later term (rule 31).
+// isBoundToSecond reports whether a connected node works as the second Primary in the term that we have promised. We
+// then take part in no later term (rule SecondLoyalty).
 func (n *Node) isBoundToSecond() bool {
 	second := n.loyalSecond()
 	return second != Nobody && n.obeys(ruleSecondLoyalty)

@@ -38,7 +38,7 @@ func TestProgressOfTwoPrimaries(t *testing.T) {
 	}
 }
 
-// Rule 29: neither of two Primaries acts while the other has reported, but does not replicate with it yet.
+// Rule SecondPrimary: neither of two Primaries acts while the other has reported, but does not replicate with it yet.
 func TestPartnerInTheHandshake(t *testing.T) {
 	for self, partner := range []int{1, 0} {
 		w := played(twoAndOne, bothAB+"; settle abc")
@@ -65,7 +65,8 @@ func TestRestartedOwnerLearnsOfItsPartner(t *testing.T) {
 	}
 }
 
-// Rule 33: a disk comes back, and meets the owner first. It becomes a voter only when the second Primary reaches it too.
+// Rule Consent: a disk comes back, and meets the owner first. It becomes a voter only when the second Primary reaches
+// it too.
 func TestVotersLeaveTheSecondPrimaryItsMajority(t *testing.T) {
 	w := played(twoAndOne, bothAC+"; "+cutAB+"; "+cutBC+"; a wants to drop the voter b; settle abc")
 	w.nodes[0].spare = 0
@@ -81,7 +82,7 @@ func TestVotersLeaveTheSecondPrimaryItsMajority(t *testing.T) {
 	}
 }
 
-// Rule 33: node 0 owns the term and reaches all five nodes. Node 1 is the second Primary, and misses some of them.
+// Rule Consent: node 0 owns the term and reaches all five nodes. Node 1 is the second Primary, and misses some of them.
 func TestChoiceOfAVoterBesideASecondPrimary(t *testing.T) {
 	const all nodes.Set = 0b11111
 	for _, c := range []struct {

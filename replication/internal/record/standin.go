@@ -2,9 +2,9 @@ package record
 
 import "github.com/urbd/urbd/replication/internal/nodes"
 
-// This file implements rule 39. A change between three voters and one passes through a record with two voters, which
-// needs both. If one of them failed at that moment, the volume would be worse off than before. So the third node stands
-// in for that voter. This is a joint majority: it needs the voter that stays alone, and a majority of the three.
+// This file implements rule StandIn. A change between three voters and one passes through a record with two voters,
+// which needs both. If one of them failed at that moment, the volume would be worse off than before. So the third node
+// stands in for that voter. This is a joint majority: it needs the voter that stays alone, and a majority of the three.
 
 // StandIn is a node that is no voter, and counts in the place of one of two voters. The zero value names none.
 type StandIn struct {

@@ -71,8 +71,8 @@ func (n *Node) answerClaims() {
 	}
 }
 
-// mayAccept reports whether we may accept a record of the term t (rule 2). A lease does not prevent that, because the
-// record's owner has won its election already.
+// mayAccept reports whether we may accept a record of the term t (rule TermPromise). A lease does not prevent that,
+// because the record's owner has won its election already.
 func (n *Node) mayAccept(t Term) bool {
 	if t > n.vote.Promised && n.isBoundToSecond() {
 		return false
@@ -91,7 +91,8 @@ func (n *Node) promise(t Term) {
 	n.lease.toOwner.number, n.lease.toSecond = 0, grant{}
 }
 
-// mayPromise reports whether the given node could have a new term from us (rules 8, 11, 31, 32 and 37).
+// mayPromise reports whether the given node could have a new term from us (rules Loyalty, ReadLease, SecondLoyalty,
+// SecondLease and OldVote).
 func (n *Node) mayPromise(node int) bool {
 	if n.abstains() || n.isBoundToSecond() || n.lease.toSecond.until != 0 && n.obeys(ruleSecondLease) {
 		return false
@@ -100,7 +101,7 @@ func (n *Node) mayPromise(node int) bool {
 	return !n.isBoundAgainst(node) && !(leased && n.obeys(ruleReadLease))
 }
 
-// isBoundAgainst reports whether we follow a Primary other than the given node (rule 8).
+// isBoundAgainst reports whether we follow a Primary other than the given node (rule Loyalty).
 func (n *Node) isBoundAgainst(node int) bool {
 	if n.owner.serves {
 		return node != n.self
@@ -110,8 +111,8 @@ func (n *Node) isBoundAgainst(node int) bool {
 }
 
 // loyalOwner returns the owner of the term that we have promised, if that node is connected and Primary. Otherwise it
-// returns Nobody. It also returns Nobody if the owner has become the second Primary, because that node has given up
-// its term and needs us to follow its partner (rule 8).
+// returns Nobody. It also returns Nobody if the owner has become the second Primary, because that node has given up its
+// term and needs us to follow its partner (rule Loyalty).
 func (n *Node) loyalOwner() int {
 	if owner := n.vote.Promised.Owner(); n.vote.Promised != 0 && (n.peers.serve &^ n.pair.second).Has(owner) {
 		return owner
@@ -119,7 +120,8 @@ func (n *Node) loyalOwner() int {
 	return Nobody
 }
 
-// Follows reports whether the peer is a Primary that keeps us from promising another node a term (rules 8 and 31).
+// Follows reports whether the peer is a Primary that keeps us from promising another node a term (rules Loyalty and
+// SecondLoyalty).
 func (n *Node) Follows(peer int) bool {
 	return n.loyalOwner() == peer || n.loyalSecond() == peer
 }

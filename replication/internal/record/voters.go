@@ -2,8 +2,8 @@ package record
 
 import "github.com/urbd/urbd/replication/internal/nodes"
 
-// This file chooses the voters: the nodes that are meant to have a disk, and one tie-breaker if the
-// number of those is even. Any choice is safe, as long as one voter changes at a time (rule 9).
+// This file chooses the voters: the nodes that are meant to have a disk, and one tie-breaker if the number of those is
+// even. Any choice is safe, as long as one voter changes at a time (rule OneVoterChange).
 
 // firstVoters returns the voters of a first record.
 func firstVoters(f *Facts) nodes.Set {

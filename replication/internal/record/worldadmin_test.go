@@ -8,7 +8,8 @@ import (
 )
 
 // This file adds an administrator to the explorer's world, who ends the record, and replaces, sets back and takes away
-// disks (rules 15 and 37). A vote that remembers its disk makes many more states, so only these cases have one.
+// disks (rules EndOfRecord and OldVote). A vote that remembers its disk makes many more states, so only these cases
+// have one.
 
 // newMetaData is the generation of a disk that has been replaced. All such disks have the same one, as those of day 0 do.
 const newMetaData = 7
@@ -65,7 +66,7 @@ func (w *world) noteNewLineage(i int) {
 	}
 }
 
-// repair has node i apply rule 15. It asks its peers first, as the core does.
+// repair has node i apply rule EndOfRecord. It asks its peers first, as the core does.
 func (w *world) repair(i int) {
 	m := &w.nodes[i]
 	(w.reached(i) &^ nodes.Of(i)).Each(func(j int) { w.hear(j, i) })

@@ -35,7 +35,7 @@ func (w *world) partnerAllowsResync(i, target int) bool {
 func (w *world) noteParting(i int) {
 	m := &w.nodes[i]
 	other := w.rightful &^ nodes.Of(i) &^ m.rules.partner()
-	// Under rule 30 the two part in the first record of a term, so that record counts if the node is elected.
+	// Under rule Separation the two part in the first record of a term, so that record counts if the node is elected.
 	counts := m.rules.obeys(ruleSeparation) || m.rules.owner.counted.number == m.rules.newest.Number
 	if other == 0 || !w.rightful.Has(i) || m.resumes || !m.rules.Elected() || !counts {
 		return

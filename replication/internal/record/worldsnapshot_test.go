@@ -6,7 +6,7 @@ import (
 	"github.com/urbd/urbd/replication/internal/nodes"
 )
 
-// This file adds counters to the explorer's world, and the snapshot of a machine's system disk (rule 42).
+// This file adds counters to the explorer's world, and the snapshot of a machine's system disk (rule VoteCounter).
 
 // snapshot is a copy of a node's folder of votes. A case takes it in its beginning.
 type snapshot struct {

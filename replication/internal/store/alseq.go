@@ -7,7 +7,7 @@ import (
 )
 
 // This file keeps the sequence number of the disk's activity log. Peers remember it, and so detect a disk that was
-// rolled back to an older image (rule 35).
+// rolled back to an older image (rule DiskRollback).
 
 // alSeqLeap exceeds the number of transactions that a disk stores between an attach and a detach.
 const tallyLeap = 1 << 36

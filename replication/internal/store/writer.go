@@ -129,9 +129,9 @@ func (s *Store) StartSuperblock(dev Device, g *Generations) *Todo {
 	return &s.queue.todo
 }
 
-// takeFindings puts the findings into the superblock that is about to be written. If they have changed, the sequence number
-// grows (rule 35). An image from before could otherwise keep a block that has been written since, in an extent that
-// needed no transaction, and nobody would see that the disk was rolled back.
+// takeFindings puts the findings into the superblock that is about to be written. If they have changed, the sequence
+// number grows (rule DiskRollback). An image from before could otherwise keep a block that has been written since, in
+// an extent that needed no transaction, and nobody would see that the disk was rolled back.
 func (s *Store) takeFindings() {
 	was := s.super.Findings
 	s.super.Findings = md.Findings{} // A new checksum epoch may have made the room smaller.

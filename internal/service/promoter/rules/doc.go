@@ -14,7 +14,8 @@
 // Quorum fences the disk, but a Primary that is cut off keeps answering at its address. These rules keep two nodes from
 // having the address at once, although neither can reach the other:
 //
-//  1. No other node is promoted within leaseTime of a question that a majority has confirmed (rule 11 of the protocol).
+//  1. No other node is promoted within leaseTime of a question that a majority has confirmed (the rule ReadLease of the
+//     protocol).
 //  2. The Primary gives the address a lifetime that ends at most addressHold after that question. The kernel removes
 //     the address at most kernelDelay later, also if the promoter and the daemon are dead.
 //  3. A new Primary waits AddressWait = addressHold + kernelDelay - leaseTime before it takes the address.

@@ -14,8 +14,8 @@ import (
 	"github.com/urbd/urbd/scripts/test/native/fault"
 )
 
-// This file checks promise 5. One node gets a fault that stays, and the healthy majority has to write meanwhile, also after it
-// has lost its Primary.
+// This file checks guarantee FaultIsolation. One node gets a fault that stays, and the healthy majority has to write
+// meanwhile, also after it has lost its Primary.
 
 // stallBesideSick is how long the healthy nodes may go without a write. It leaves room for a busy machine and for the promoters, and
 // is half of DRBD's time-out for a request. The simulator checks the exact limit.
