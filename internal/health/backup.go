@@ -54,8 +54,8 @@ func (j *judge) snapshots() {
 		return
 	}
 	f := Finding{Kind: BackupFails, Level: Warning, Doing: doingNothing, Risk: "A rollback to them may fail.",
-		Reason: fmt.Sprintf("These snapshots were damaged when this node last looked: %s.", strings.Join(j.DamagedSnapshots, ", "))}
-	f.Advise("Mend the place, or delete them. This command looks again, and says what is damaged.", j.adm("backup", j.r.Name, "--list"))
+		Reason: fmt.Sprintf("These snapshots were damaged when this node last checked them: %s.", strings.Join(j.DamagedSnapshots, ", "))}
+	f.Advise("Repair the destination, or delete them. This command checks them again, and says what is damaged.", j.adm("backup", j.r.Name, "--list"))
 	j.add(f)
 }
 
@@ -65,14 +65,14 @@ func isBackupStranded(b *farcopy.Backup) bool {
 }
 
 func (j *judge) strandedBackup(b *farcopy.Backup, f Finding) {
-	f.Reason = fmt.Sprintf("The backup in %s takes no state from this node, because its state %s has writes that this node lacks.", b.Folder, b.Status.Ahead)
+	f.Reason = fmt.Sprintf("The destination %s accepts no backup from this node, because its backup %s has writes that this node lacks.", b.Folder, b.Status.Ahead)
 	f.Risk = "What is written here is in no backup."
 	force := j.adm("backup", j.r.Name, b.Folder, "--force")
 	if away := j.volumes[0].awayDisks(); len(away) > 0 {
-		f.Advise(fmt.Sprintf("If %s is lost for good, remove it with 'urbdadm apply'. The backup then goes on by itself, and keeps that state for good. To go on before that, run '%s'.",
+		f.Advise(fmt.Sprintf("If %s is lost for good, remove it with 'urbdadm apply'. The backup then goes on by itself, and keeps the newer one for good. To go on before that, run '%s'.",
 			prose.List(away, "or"), strings.Join(force.Args, " ")))
 	} else {
-		f.Advise("Let the backup go on from the data of this node. That state is pinned, and stays.", force)
+		f.Advise("Let the backup go on from the data of this node. The newer backup is pinned, and stays.", force)
 	}
 	j.add(f)
 }
@@ -82,7 +82,7 @@ func (j *judge) backupBeforeForce() string {
 	if j.Backup == nil || j.Backup.Status.Ahead == "" {
 		return ""
 	}
-	return fmt.Sprintf(" The backup has a NEWER STATE than the disk of this node. To go on from that, run 'urbdadm restore %s %s --state %s' after the promotion.",
+	return fmt.Sprintf(" The backup has NEWER DATA than the disk of this node. To go on from those, run 'urbdadm restore %s %s --state %s' after the promotion.",
 		j.Backup.Folder, j.r.Name, j.Backup.Status.Ahead)
 }
 
@@ -93,13 +93,13 @@ func (j *judge) ageOfBackup(b *farcopy.Backup) {
 		return
 	}
 	if s.Damaged > 0 {
-		j.note("Some states of the backup are damaged. 'urbdadm backup %s --list' names them.", j.r.Name)
+		j.note("Some backups are damaged. 'urbdadm backup %s --list' names them.", j.r.Name)
 	}
 	hasState := !s.Newest.IsZero() && s.Newest.Sub(j.Now) < tolerance
-	text := fmt.Sprintf("No state of this resource that can be restored is known in %s.", b.Folder)
+	text := fmt.Sprintf("No backup of this resource that can be restored is known in %s.", b.Folder)
 	if hasState {
 		j.report.Backup.Newest = s.Newest.Unix()
-		text = fmt.Sprintf("The newest state of the backup in %s is %s old. %s has sent it.", b.Folder, span(j.Now.Sub(s.Newest)), s.Sender)
+		text = fmt.Sprintf("The newest backup in %s is %s old. %s has sent it.", b.Folder, span(j.Now.Sub(s.Newest)), s.Sender)
 	}
 	if s.IsSending && b.IsAtWork {
 		text += " This node is sending one."
@@ -109,7 +109,7 @@ func (j *judge) ageOfBackup(b *farcopy.Backup) {
 		return
 	}
 	f := Finding{Kind: BackupOld, Level: Warning, Reason: fmt.Sprintf("%s One is due every %s.", text, b.PeriodText()),
-		Doing: "A node with good disks and quorum sends the next state as soon as it can.", Risk: "What has been written since is lost if all disks are.",
+		Doing: "A node with good disks and quorum sends the next backup as soon as it can.", Risk: "What has been written since is lost if all disks are.",
 		causes: []cause{ofKind(NoQuorum, NoGoodData)}}
 	if isBackupStranded(b) {
 		f.causes = append(f.causes, ofKind(BackupFails))

@@ -34,8 +34,8 @@ func (j *judge) pastFaults(v *volume) {
 	for _, c := range []struct {
 		what string
 		n    uint64
-	}{{"Places at which a read has failed", uint64(facts.BadPlaces)}, {"Rotten blocks that were mended", facts.MendedRot},
-		{"Unreadable blocks that were mended", facts.MendedUnreadable}, {"Damaged blocks of the checksums themselves", facts.DamagedSums}} {
+	}{{"Places at which a read has failed", uint64(facts.BadPlaces)}, {"Corrupt blocks that were repaired", facts.MendedRot},
+		{"Unreadable blocks that were repaired", facts.MendedUnreadable}, {"Damaged blocks of the checksums themselves", facts.DamagedSums}} {
 		if c.n > 0 {
 			counts += fmt.Sprintf(" %s: %d.", c.what, c.n)
 		}
@@ -47,19 +47,19 @@ func (j *judge) pastFaults(v *volume) {
 		return
 	}
 	f := v.finding(DiskErrors, Warning, "")
-	f.Doing, f.Lately = "The daemon has mended them from another copy, or they were written since. It gives the disk up if there are very many.", true
+	f.Doing, f.Lately = "The daemon has repaired them from another copy, or they were written since. It gives the disk up if there are very many.", true
 	switch {
 	case facts.Mismatches+facts.MendedRot > 0:
 		f.Reason = fmt.Sprintf("%s has given wrong data for %s, and has had a fault within the last day.", disk, v.target())
 	case facts.BadPlaces == 0 && facts.MendedUnreadable == 0:
 		f.Reason = fmt.Sprintf("%s has damaged the checksums of %s within the last day.", disk, v.target())
-		f.Doing = "The daemon learns those checksums again. Until then it checks their blocks against another disk."
+		f.Doing = "The daemon computes those checksums again. Until then it checks their blocks against another disk."
 	default:
 		f.Reason = fmt.Sprintf("%s has had bad sectors of %s within the last day.", disk, v.target())
 	}
 	f.Reason += counts
 	f.Risk, f.causes = riskOfDiskErrors, []cause{func(other *Finding) bool { return len(v.Unreadable()) > 0 && ofKind(BadSector).of(v)(other) }}
-	f.Advise(fmt.Sprintf("Look at the disk's errors, and replace it if there are more and more. 'urbdadm scrub %s' finds and mends those that no read has met.", v.resource), j.dmesg())
+	f.Advise(fmt.Sprintf("Look at the disk's errors, and replace it if there are more and more. 'urbdadm scrub %s' finds and repairs those that no read has met.", v.resource), j.dmesg())
 	j.add(f)
 }
 
@@ -83,7 +83,7 @@ func (j *judge) unreadableHere(v *volume) {
 	case j.primaries() == 0:
 		f.Doing = "The daemon waits for a Primary, which writes the block again from another copy."
 		if j.Service.movesByItself() {
-			f.Advise("The block is mended when the service runs.")
+			f.Advise("The block is repaired when the service runs.")
 		} else {
 			f.Advise(j.whatAMendNeeds()+"The node may become Secondary again when this finding is gone.", j.adm("primary", v.resource))
 		}
@@ -91,7 +91,7 @@ func (j *judge) unreadableHere(v *volume) {
 		f.Doing = "The daemon waits until only one node is Primary, which then writes the block again from another copy."
 		f.Advise("End the second Primary when its work is done.")
 	case len(j.leftByScrub(v, func(b control.ScrubBlocks) bool { return b.IsLost && contains(b, offset) })) > 0:
-		f.Doing, f.Risk = "The daemon cannot mend the block, because no good disk can read it.", riskOfLostBlock
+		f.Doing, f.Risk = "The daemon cannot repair the block, because no good disk can read it.", riskOfLostBlock
 		f.Advise(j.stepsToGiveUp(v, offset, isRotten))
 	default:
 		f.Doing = "The daemon writes the block again as soon as it can read other copies that agree."
@@ -111,7 +111,7 @@ const riskOfLostBlock = "Reads of that block fail. All other blocks are served."
 // may still have the block, giving it up is not the advice.
 func (j *judge) explainOnlyCopy(v *volume, f *Finding, offset uint64, isRotten bool) {
 	giveUp := j.stepsToGiveUp(v, offset, isRotten)
-	f.Doing, f.Risk = "The daemon cannot mend the block, because no other good copy is in reach. It keeps the disk.", riskOfLostBlock
+	f.Doing, f.Risk = "The daemon cannot repair the block, because no other good copy is in reach. It keeps the disk.", riskOfLostBlock
 	mayHaveIt := v.names(func(p peer) bool { return !p.client() && !isSource(p.Info.ReplState) })
 	runs := v.names(func(p peer) bool { return isSource(p.Info.ReplState) && !v.standsAtBadSector(p) })
 	if stands := v.names(v.standsAtBadSector); len(stands) > 0 {
@@ -122,7 +122,7 @@ func (j *judge) explainOnlyCopy(v *volume, f *Finding, offset uint64, isRotten b
 	case len(mayHaveIt) > 0:
 		f.Advise(fmt.Sprintf("Bring the disk of %s back: it may have the block. Only if that disk is lost for good: %s", prose.List(mayHaveIt, "or"), giveUp))
 	case len(runs) > 0:
-		f.Advise(fmt.Sprintf("Wait for the resync to %s. If that disk has the block, the daemon mends it afterwards.", prose.List(runs, "and")))
+		f.Advise(fmt.Sprintf("Wait for the resync to %s. If that disk has the block, the daemon repairs it afterwards.", prose.List(runs, "and")))
 	default:
 		f.Advise(giveUp)
 	}
@@ -177,7 +177,7 @@ func (j *judge) unreadableInScrub(v *volume) {
 		f.Risk = riskOfLostBlock
 		f.Advise(fmt.Sprintf("If the block has been written since, 'urbdadm scrub %s' ends this finding. Otherwise: %s", v.resource, j.stepsToGiveUp(v, b.Offset, b.Rotten != 0)))
 	} else {
-		j.adviseScrubThatWrites(&f, "A scrub mends the block.", j.adm("scrub", v.resource))
+		j.adviseScrubThatWrites(&f, "A scrub repairs the block.", j.adm("scrub", v.resource))
 	}
 	j.add(f)
 }

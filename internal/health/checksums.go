@@ -57,7 +57,7 @@ func (j *judge) checksums(v *volume) {
 	case c.UnlearntBytes == 0:
 		text += fmt.Sprintf(" keeps checksums, and has lost none (100 %%). All %s with data have one.", prose.Size(c.KnownBytes))
 	default:
-		text += fmt.Sprintf(" keeps checksums for %s of the blocks that may have data, and has yet to learn those of up to %s. %s",
+		text += fmt.Sprintf(" keeps checksums for %s of the blocks that may have data, and has yet to compute those of up to %s. %s",
 			prose.Share(c.KnownBytes, c.KnownBytes+c.UnlearntBytes), prose.Size(c.UnlearntBytes), j.howSumsAreLearnt(v))
 	}
 	if c.Mismatches > 0 {

@@ -172,7 +172,7 @@ func TestJudge(t *testing.T) {
 		{"a resync waits for our disk", 2, func(s scene) { s.resync(); s.onBeta.Facts.StandsStillMs, s.disk.Facts.DiskWaitsMs = 15000, 15000 }, Critical, "io-waits",
 			[]string{"for this node's disk /dev/sda", "Do not detach"}},
 		{"a paused resync", 2, func(s scene) { s.resync(); s.onBeta.Info.ReplState, s.onBeta.Info.SuspUser = genl.PausedSyncS, 1 }, Warning, "resync-paused", []string{"urbdadm resume-sync r0:beta/0"}},
-		{"being mended", 2, func(s scene) { s.disk.Info.DiskState, s.onBeta.Info.ReplState = genl.Inconsistent, genl.SyncTarget }, Warning, "resync", []string{"beta has the only good copy"}},
+		{"being resynced", 2, func(s scene) { s.disk.Info.DiskState, s.onBeta.Info.ReplState = genl.Inconsistent, genl.SyncTarget }, Warning, "resync", []string{"beta has the only good copy"}},
 		{"a verify is no fault", 2, func(s scene) { s.onBeta.Info.ReplState = genl.VerifyS }, OK, "", []string{"The verify of r0/0 with beta"}},
 		{"a verify is no resync", 2, func(s scene) { s.disk.Info.DiskState, s.onBeta.Info.ReplState = genl.Inconsistent, genl.VerifyS }, Warning, "old-data", nil},
 		{"what a verify found", 2, func(s scene) { s.onBeta.Stats.OutOfSync = 8 }, Warning, "blocks-differ", []string{"4 KiB", "on beta with those of this node, run on alpha: urbdadm invalidate-remote r0:beta/0 --reset-bitmap=no"}},

@@ -12,7 +12,7 @@ func (j *judge) newStart() {
 	const began = "The resource has started anew from a backup, and "
 	if j.NewStart.LacksBackup {
 		f := Finding{Kind: BackupOff, Level: Warning, Reason: began + "its repeated backup is off.", Doing: doingNothing, Risk: "What is written here is in no backup."}
-		f.Advise("Start it with 'urbdadm backup " + j.r.Name + " PLACE --every PERIOD'. 'urbdadm backup " + j.r.Name + " --every off' says that you do without it.")
+		f.Advise("Start it with 'urbdadm backup " + j.r.Name + " DESTINATION --every PERIOD'. 'urbdadm backup " + j.r.Name + " --every off' says that you do without it.")
 		j.add(f)
 	}
 	if j.NewStart.LacksMessages {

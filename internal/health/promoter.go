@@ -78,7 +78,7 @@ func (j *judge) promoter() {
 		f.Advise("Remove that cause.")
 		j.add(f)
 	case s.Status.Objection != "":
-		f := Finding{Kind: NoPromoter, Level: Warning, Reason: sentence("This node is not fit for the service: " + s.Status.Objection), Doing: "The promoter looks again every few seconds.",
+		f := Finding{Kind: NoPromoter, Level: Warning, Reason: sentence("This node is not fit for the service: " + s.Status.Objection), Doing: "The promoter checks again every few seconds.",
 			Risk: "The service may not start on this node, so the other nodes do not count on it."}
 		f.Advise("Remove that cause.")
 		j.add(f)
@@ -127,7 +127,7 @@ func (j *judge) serviceStatus(s *Service, journal Command) {
 		f = Finding{Kind: ServiceFailed, Level: Critical, Reason: "The service fails on every node that could run it, so it has stopped moving." + failure, Risk: notServed,
 			Doing: "It stays on this node, and is tried again here, with pauses of up to two minutes."}
 		if status.Phase == servicefile.Running {
-			f.Level, f.Doing, f.Risk = Warning, "It has been started again on this node. It counts as mended when it has worked for a minute.", "It may fail again."
+			f.Level, f.Doing, f.Risk = Warning, "It has been started again on this node. It counts as recovered when it has worked for a minute.", "It may fail again."
 		}
 		f.Advise(fmt.Sprintf("Remove the cause. 'urbdadm service %s resume' then tries it at once, on all nodes in turn.", j.r.Name), journal)
 	case status.LacksAddress:

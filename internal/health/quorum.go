@@ -93,7 +93,7 @@ func (j *judge) spareVotes(v *volume) {
 	case len(decisive) > 0:
 		j.note("%s has quorum with %s and none to spare: losing %s stops I/O.", v.target(), v.votes(), prose.List(decisive, "or"))
 	case j.r.Facts.VotesUnwritable != "": // The core learns of that only when it has a vote to store.
-		j.note("%s has quorum with %s. This node could not store its vote for a fail-over.", v.target(), v.votes())
+		j.note("%s has quorum with %s. This node could not store its vote for a failover.", v.target(), v.votes())
 	case len(stranding) > 0:
 		j.note("%s has quorum with %s, but could not count on it without %s.", v.target(), v.votes(), prose.List(stranding, "or"))
 	case v.Facts.VotesPresent > 1 && len(v.away()) > 0:

@@ -31,7 +31,7 @@ func (j *judge) rescuedBlocks() {
 
 func (j *judge) rescuedIn(s rescued.Summary) string {
 	text := fmt.Sprintf("After a crash, the resync at %s has changed blocks of this node that nobody is known to have written. "+
-		"Either their writes were under way, or one of the two copies had rotted.", prose.Date(uint64(s.Began().Unix())))
+		"Either their writes were under way, or one of the two copies was corrupt.", prose.Date(uint64(s.Began().Unix())))
 	if len(s.First) > 0 {
 		var places []string
 		for _, p := range s.First {

@@ -18,11 +18,11 @@ func (j *judge) restore() {
 		return
 	}
 	if j.IsInMaintenance && last.Doubt == "" {
-		j.note("The state %s is being written.", last.State)
+		j.note("The backup %s is being restored.", last.State)
 		return
 	}
 	f := Finding{Kind: RestoreUnfinished, Level: Critical, Doing: "The daemon refuses backups, views and new clients, and no service is started.",
-		Risk: "Programs would take a mix of two states for their data."}
+		Risk: "Programs would take a mix of old and restored blocks for their data."}
 	giveUp := fmt.Sprintf("'urbdadm restore --give-up %s' on the Primary takes the data as they are.", name)
 	if last.Doubt != "" {
 		f.Reason = sentence(last.Doubt)
@@ -30,7 +30,7 @@ func (j *judge) restore() {
 		j.add(f)
 		return
 	}
-	f.Reason = fmt.Sprintf("The restore of the state %s from %s, which was begun on %s, has not ended.", last.State, last.Folder, last.Node)
+	f.Reason = fmt.Sprintf("The restore of the backup %s from %s, which was begun on %s, has not ended.", last.State, last.Folder, last.Node)
 	primary, commands := j.Node, []Command(nil)
 	if peers := primaryPeers(j.r); j.r.Info.Role != genl.RolePrimary && len(peers) > 0 {
 		primary = peers[0]
@@ -42,7 +42,7 @@ func (j *judge) restore() {
 	}
 	advice := fmt.Sprintf("Wait for its command, if that still runs. If it was a rollback, 'urbdadm rollback %s %s' finishes it, "+
 		"and 'urbdadm rollback %[1]s before-rollback-NUMBER' brings the earlier data back: take the newest such name in 'urbdadm snapshot %[1]s --list'. "+
-		"If no state can be had, %[3]s Otherwise finish the restore.", name, last.State, giveUp)
+		"If no backup can be had, %[3]s Otherwise finish the restore.", name, last.State, giveUp)
 	f.Advise(advice, slices.Concat(commands, repeatRestore(primary, last, name))...)
 	j.add(f)
 }
@@ -61,7 +61,7 @@ func repeatRestore(node string, last control.Restore, target string) (commands [
 
 // AddRestore adds the problem of a restore to a file or a disk that has not ended.
 func (n *NodeReport) AddRestore(target string, last control.Restore) {
-	text := fmt.Sprintf("The restore of the state %s to %s has not ended. 'urbdadm restore --give-up %[2]s' forgets it. To finish it, wait for its command, or repeat that if it has ended.", last.State, target)
+	text := fmt.Sprintf("The restore of the backup %s to %s has not ended. 'urbdadm restore --give-up %[2]s' forgets it. To finish it, wait for its command, or repeat that if it has ended.", last.State, target)
 	commands := repeatRestore(n.Node, last, target)
 	n.AddProblem(Warning, adviceText(text, commands), commands...)
 }

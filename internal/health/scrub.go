@@ -53,10 +53,10 @@ func resultOf(s *control.Scrub) string {
 	if s.Differing+s.Mended+s.Repaired+s.Left == 0 {
 		return "All copies were equal and could be read."
 	}
-	text := fmt.Sprintf("Blocks that differed: %d. Of these it has repaired: %d. Unreadable blocks that it has mended: %d. Blocks that it has left: %d.",
+	text := fmt.Sprintf("Blocks that differed: %d. Of these it has repaired: %d. Unreadable blocks that it has rewritten: %d. Blocks that it has left: %d.",
 		s.Differing, s.Repaired, s.Mended, s.Left)
 	if n := s.Checksums.Mended; n > 0 {
-		text += fmt.Sprintf(" Of the mended blocks, %d had failed their checksums.", n)
+		text += fmt.Sprintf(" Of the rewritten blocks, %d had failed their checksums.", n)
 	}
 	return text
 }

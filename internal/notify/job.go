@@ -92,7 +92,7 @@ func (j *Job) change(q request) error {
 		}
 		before := n.Settings
 		if err := n.ask(q); err != nil {
-			return fmt.Errorf("%w. Repeat the command when that is mended", err)
+			return fmt.Errorf("%w. Repeat the command when that is fixed", err)
 		}
 		fmt.Fprintf(j.Out, "%s sends %s.\n", n.Host, teller.Describe(q.Settings))
 		if before != nil && teller.Describe(before) != teller.Describe(q.Settings) {

@@ -75,7 +75,7 @@ func (g *guardedFile) write(at uint64, with byte, n int) {
 }
 
 func (g *guardedFile) rot(at int64) {
-	_, err := g.file.WriteAt([]byte("rot"), at)
+	_, err := g.file.WriteAt([]byte("bad"), at)
 	g.must(err)
 }
 
@@ -98,7 +98,7 @@ func TestImageHasNoRottenBlockOfTheBase(t *testing.T) {
 	disk.must(err)
 	disk.rot(7 * block)
 	if _, err := build(false); err == nil || !strings.Contains(err.Error(), "offset 28672 ") {
-		t.Fatalf("an image with a rotten block: %v", err)
+		t.Fatalf("an image with a corrupt block: %v", err)
 	}
 	if built, err := build(true); err != nil || !slices.Equal(built.Rotten, Rotten{7 * block}) {
 		t.Fatalf("with force: %+v, %v", built, err)
@@ -114,6 +114,6 @@ func TestWriteOfTheDaemonIsNoRot(t *testing.T) {
 	disk.must(err)
 	disk.write(block, 2, block)
 	if _, err := checked.ReadAt(data, block); err != nil || len(checked.rotten) > 0 || data[0] != 2 {
-		t.Fatalf("it has read %d, and calls %v rotten (%v)", data[0], []int64(checked.rotten), err)
+		t.Fatalf("it has read %d, and calls %v corrupt (%v)", data[0], []int64(checked.rotten), err)
 	}
 }

@@ -55,7 +55,7 @@ func (s *Saved) BuildImage(ctx context.Context, base, path string, mayBeMixed bo
 	built.IsComplete, err = s.fill(ctx, image, checked)
 	if built.Rotten = checked.rotten; err == nil && len(built.Rotten) > 0 && !mayBeMixed {
 		err = refusal.Because("on %s, %v", base, built.Rotten).
-			Then("'urbdadm scrub %s' mends such blocks from another disk. Repeat the command then. With --force, the image gets them as they are.", s.Resource)
+			Then("'urbdadm scrub %s' repairs such blocks from another disk. Repeat the command then. With --force, the image gets them as they are.", s.Resource)
 	}
 	if err == nil && s.Digest != "" {
 		var digest string

@@ -16,7 +16,7 @@ import (
 // rot changes so many blocks of a node's disk, of which no two are neighbours.
 func rot(n *native.Node, blocks int) {
 	n.Shell(fmt.Sprintf(`disk=$(urbdadm sh-ll-dev r0); dd if=$disk of=/run/blocks bs=1M count=1 iflag=direct
-		for i in $(seq %d); do printf rot | dd of=/run/blocks bs=8k seek=$i conv=notrunc; done
+		for i in $(seq %d); do printf bad | dd of=/run/blocks bs=8k seek=$i conv=notrunc; done
 		dd if=/run/blocks of=$disk bs=1M oflag=direct,sync`, blocks))
 }
 

@@ -27,7 +27,7 @@ import (
 
 var doctorVerb = verb.Verb{Name: "doctor", Usage: verb.JudgedResources, Run: run(command.doctor), Example: "doctor",
 	Options: []verb.Option{{Name: "json", Arg: getopt.Optional, Help: "Print the findings as JSON."}},
-	Help:    "check this machine, and say how to mend what is wrong; exit code 0 is OK, 1 a warning, 2 critical"}
+	Help:    "check this machine, and say how to fix what is wrong; exit code 0 is OK, 1 a warning, 2 critical"}
 
 func (c command) doctor() int {
 	m := machine.This()

@@ -13,7 +13,7 @@ var healthVerb = verb.Verb{Name: "health", Usage: verb.JudgedResources, Run: run
 		{Name: "all-nodes", Arg: getopt.None, Help: "Ask all nodes through ssh, and compare the settings that must be equal."},
 		{Name: "watch", Arg: getopt.None, Help: "With --all-nodes, ask again every two seconds."},
 		{Name: "quiet", Arg: getopt.None, Help: "Print nothing if all is well, as cron wants it."},
-		{Name: "json", Arg: getopt.Optional, Help: "Print the judgement as JSON."},
+		{Name: "json", Arg: getopt.Optional, Help: "Print the report as JSON."},
 		{Name: "settings", Arg: getopt.Required, Help: "Add to the JSON the settings that --all-nodes compares. A secret is shown as its digest with this SALT."}},
 	Help: "say what is wrong, what is at risk and what to do; exit code 0 is OK, 1 a warning, 2 critical"}
 

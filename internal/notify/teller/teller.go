@@ -67,7 +67,7 @@ func (t *Teller) Load(paths ...string) {
 		if err := BookFile.Read(path, &t.book); err == nil {
 			return
 		} else if !errors.Is(err, fs.ErrNotExist) {
-			t.Log.Warn().Err(err).Msg("the notes of earlier messages are lost")
+			t.Log.Warn().Err(err).Msg("the record of sent messages is lost")
 		}
 	}
 	t.book = Book{}
@@ -175,7 +175,7 @@ func (t *Teller) tell(ctx context.Context, now news.Time, w Way, peers []Peer) {
 func (t *Teller) store() {
 	text, err := BookFile.Encode(t.book)
 	if err != nil {
-		t.Log.Error().Err(err).Msg("the notes of the messages cannot be kept")
+		t.Log.Error().Err(err).Msg("the record of sent messages cannot be stored")
 		return
 	}
 	if t.Show != nil && !bytes.Equal(text, t.shown) && t.Show(text) == nil {
@@ -202,7 +202,7 @@ func (t *Teller) awaitSave(patience time.Duration) bool {
 	case err := <-t.saving:
 		if t.saving = nil; err != nil {
 			t.saved = nil
-			t.Log.Debug().Err(err).Msg("the notes of the messages would not outlast a reboot")
+			t.Log.Debug().Err(err).Msg("the record of sent messages would not outlast a reboot")
 		}
 		return true
 	case <-time.After(patience + time.Millisecond):

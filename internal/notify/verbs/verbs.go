@@ -35,7 +35,7 @@ var notifyVerb = verb.Verb{Name: "notify", Run: runNotify, Usage: "[test|off]", 
 var notifierVerb = verb.Verb{Name: "notifier", IsExpert: true, Run: runNotifier, Example: "notifier",
 	Help: "send the messages of this node; the unit urbd-notify runs this command",
 	Options: []verb.Option{
-		{Name: "period", Arg: getopt.Required, Help: "Look so often, as in 5s or 1m. The default is 15s, and all waits but the reminder's grow with it."},
+		{Name: "period", Arg: getopt.Required, Help: "Poll health at this interval, as in 5s or 1m. The default is 15s, and all waits but the reminder's grow with it."},
 		{Name: "show", Arg: getopt.None, Help: "Print what this node has sent, for the other nodes."},
 	}}
 

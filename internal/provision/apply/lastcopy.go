@@ -116,7 +116,7 @@ func (c *change) judgeScrub(s *control.Scrub, leaver *nodeset.Node) error {
 		}
 	}
 	if fault == "" && !s.ListsAllLeft() {
-		fault, next = "the scrub has left more blocks than it can list", fmt.Sprintf("'urbdadm scrub %s --status' says how to mend them", c.Resource)
+		fault, next = "the scrub has left more blocks than it can list", fmt.Sprintf("'urbdadm scrub %s --status' says how to repair them", c.Resource)
 	}
 	if fault == "" {
 		return nil
@@ -141,9 +141,9 @@ func (c *change) checkKnownFaults(leaver *nodeset.Node) error {
 
 func (c *change) howToMend() string {
 	if slices.ContainsFunc(c.Reached(), (*nodeset.Node).IsPrimary) {
-		return fmt.Sprintf("'urbdadm health --all-nodes %s' says how to mend it", c.Resource)
+		return fmt.Sprintf("'urbdadm health --all-nodes %s' says how to repair it", c.Resource)
 	}
-	return fmt.Sprintf("A block is mended only while there is a Primary: run 'urbdadm primary %s' on a node that stays", c.Resource)
+	return fmt.Sprintf("A block is repaired only while there is a Primary: run 'urbdadm primary %s' on a node that stays", c.Resource)
 }
 
 func (c *change) refuseLoss(leaver *nodeset.Node, fault, next string) error {

@@ -122,7 +122,7 @@ func (c *change) details(s reshape.Stage) (lines []string) {
 	}
 	p, t := c.Find(s.Node), c.targets[s.Node]
 	if s.Change >= reshape.ReplaceDisk && c.isGood(p) {
-		add("First a scrub reads all copies, and mends the other disks from the old one.")
+		add("First a scrub reads all copies, and repairs the other disks from the old one.")
 	}
 	if s.Rescues && s.Change == reshape.Join && !s.AsClient && t.newDisks != nil && c.cluster.Witness != reshape.PresentWitness {
 		add("So few good disks are left that I/O may lose its quorum until %s has connected.", s.Node)

@@ -33,11 +33,11 @@ func (c *change) describeUnaware(s reshape.Stage) (lines []string) {
 	danger := "A removed node is not told of that"
 	if len(tellers) > 0 {
 		lines = append(lines, fmt.Sprintf("A removed node that reaches %s learns that it has left, and then runs no service and sends no backup.", prose.List(tellers, "or")))
-		danger = "One that does not, or has another shared-secret, learns nothing"
+		danger = "A removed node that cannot reach them, or has another shared-secret, does not learn of its removal"
 	}
 	lines = append(lines, danger+", and MAY SERVE ITS OLD DATA, also at the address of a service. Keep it off the network until it is cleaned.")
 	if c.hasBackup() {
-		lines = append(lines, "If the newest state of the backup has writes that only the removed nodes had, it stays for good, and the backup goes on without them.")
+		lines = append(lines, "If the newest backup has writes that only the removed nodes had, it stays for good, and later backups go on without them.")
 	}
 	return lines
 }

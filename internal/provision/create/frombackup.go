@@ -52,7 +52,7 @@ func openOrigin(spec *provision.Spec, members []*member, stderr io.Writer) (_ *n
 	}
 	if s.from, err = s.Place.Open(context.Background(), word, stderr); err != nil {
 		if word != s.State {
-			err = fmt.Errorf("%w.\nAn earlier run has begun with that state. Choose another one with --state", err)
+			err = fmt.Errorf("%w.\nAn earlier run has begun with that backup. Choose another one with --state", err)
 		}
 		return nil, err
 	}
@@ -66,7 +66,7 @@ func openOrigin(spec *provision.Spec, members []*member, stderr io.Writer) (_ *n
 
 func (s *newStart) checkVolumes(spec *provision.Spec) error {
 	if has, named := len(s.state.Volumes), 1+len(spec.ExtraVolumes); has != named {
-		return fmt.Errorf("the number of volumes is %d in the state %s, and %d on the command line. Name each node with a disk once for each volume, as in alpha:/dev/sdb alpha:/dev/sdc",
+		return fmt.Errorf("the number of volumes is %d in the backup %s, and %d on the command line. Name each node with a disk once for each volume, as in alpha:/dev/sdb alpha:/dev/sdc",
 			has, s.state.Name(), named)
 	}
 	return nil
@@ -81,7 +81,7 @@ func (s *newStart) readSetup(spec *provision.Spec) error {
 		s.setup, err = setup.Read(files)
 	}
 	if err != nil {
-		return fmt.Errorf("what the state %s holds beside its volumes cannot be used: %w. Add --data-only to do without it", s.state.Name(), err)
+		return fmt.Errorf("what the backup %s holds beside its volumes cannot be used: %w. Add --data-only to do without it", s.state.Name(), err)
 	}
 	s.carried = carriedSettings(s.setup.Resource, spec.Voters(), spec.Disks())
 	return nil
@@ -111,7 +111,7 @@ func (p *plan) prepareStart(stderr io.Writer) {
 		return
 	}
 	if slices.ContainsFunc(s.setup.Service.Mounts, func(m servicefile.Mount) bool { return setup.IsIncomplete(m.Options) }) {
-		s.whyNotAService = "a state holds no password. Put that in the place of " + shell.Blank
+		s.whyNotAService = "a backup holds no password. Put that in the place of " + shell.Blank
 	}
 	if p.spec.Voters() == 2 {
 		s.whyNotAService = "two nodes need a third vote for it. Add a node or a witness with 'urbdadm apply'"
@@ -137,7 +137,7 @@ func (p *plan) checkStoredRoom(m *member) error {
 	n, need := m.node, uint64(p.stored.Size)
 	switch {
 	case p.mostSector != 0 && m.Disk.Sector > p.mostSector:
-		return fmt.Errorf("%s has sectors of %d bytes, and the data of the state are made for sectors of at most %d bytes. Choose a disk with such sectors ('lsblk -o NAME,LOG-SEC' shows them)",
+		return fmt.Errorf("%s has sectors of %d bytes, and the data of the backup are made for sectors of at most %d bytes. Choose a disk with such sectors ('lsblk -o NAME,LOG-SEC' shows them)",
 			n.Disk, m.Disk.Sector, p.mostSector)
 	case p.usable(m) >= need:
 		return nil
@@ -146,7 +146,7 @@ func (p *plan) checkStoredRoom(m *member) error {
 	if m.MetaDisk == nil && m.Disk.Size >= need && len(p.start.state.Volumes) == 1 {
 		other = fmt.Sprintf("put the meta data on another device with --meta-disk %s:/dev/DEVICE", n.Name())
 	}
-	return fmt.Errorf("%s is too small for volume %d of the state %s: %d KiB are missing. Make it larger, or %s", n.Disk, p.stored.Number, p.start.state.Name(), (p.growthFor(m, need)+1023)>>10, other)
+	return fmt.Errorf("%s is too small for volume %d of the backup %s: %d KiB are missing. Make it larger, or %s", n.Disk, p.stored.Number, p.start.state.Name(), (p.growthFor(m, need)+1023)>>10, other)
 }
 
 // restores reports whether this run writes the state. It never does so over data that are whole.
@@ -159,9 +159,9 @@ func (p *plan) showStart(w io.Writer) {
 		fmt.Fprintf(w, "Nothing is restored. 'urbdadm restore' overwrites a resource that has data.\n")
 		return
 	}
-	fmt.Fprintf(w, "\nThe resource gets the state %s of %s, from %s. That folder is only read.\n", s.state.Name(), s.state.Resource, s.Place)
+	fmt.Fprintf(w, "\nThe resource gets the backup %s of %s, from %s. That folder is only read.\n", s.state.Name(), s.state.Resource, s.Place)
 	if len(s.setup.Settings) == 0 && s.setup.Service == nil && s.setup.Schedule == nil && !s.DataOnly {
-		fmt.Fprintln(w, "The state holds no options, no service and no schedule.")
+		fmt.Fprintln(w, "The backup holds no options, no service and no schedule.")
 	}
 	isHandler := func(o config.Setting) bool { return o.Option.Section == config.SectionHandlers }
 	list := func(heading string, all []config.Setting, isListed func(config.Setting) bool) {
@@ -184,14 +184,14 @@ func (p *plan) showStart(w io.Writer) {
 func (p *plan) showWhatIsOff(w io.Writer) {
 	s, name := p.start, p.spec.Resource
 	if lacking := slices.DeleteFunc(slices.Clone(s.setup.Settings), func(o config.Setting) bool { return !isIncompleteHandler(o) }); len(lacking) > 0 {
-		fmt.Fprintf(w, "These HANDLERS ARE LEFT OUT, because a state holds no arguments that could be a password. Add them to the file on each node, "+
+		fmt.Fprintf(w, "These HANDLERS ARE LEFT OUT, because a backup holds no arguments that could be a password. Add them to the file on each node, "+
 			"with their arguments in the place of %s, and run 'urbdadm adjust %s':\n", shell.Blank, name)
 		for _, o := range lacking {
 			fmt.Fprintf(w, "  %s\n", printable(o.Statement()))
 		}
 	}
 	if stored := s.setup.Service; stored != nil && s.whyNotAService == "" && setup.IsIncomplete(stored.CheckCommand) {
-		fmt.Fprintf(w, "The service stays off, and its CHECK IS LEFT OUT, because a state holds no arguments that could be a password. "+
+		fmt.Fprintf(w, "The service stays off, and its CHECK IS LEFT OUT, because a backup holds no arguments that could be a password. "+
 			"'urbdadm service %s resume' starts it without a check. To start it with one, put the real text in the place of each %s:\n  %s\n",
 			name, shell.Blank, printable(service.CommandFor(stored, name)))
 	} else if stored != nil && s.whyNotAService == "" {
@@ -208,7 +208,7 @@ func (p *plan) showWhatIsOff(w io.Writer) {
 		}
 	}
 	if !slices.ContainsFunc(p.members, func(m *member) bool { return m.HasMessages }) {
-		fmt.Fprintln(w, "The messages stay off, because a state does not have their settings. 'urbdadm notify' sets them up.")
+		fmt.Fprintln(w, "The messages stay off, because a backup does not have their settings. 'urbdadm notify' sets them up.")
 	}
 }
 
@@ -233,7 +233,7 @@ func (p *plan) checkState() error {
 	}
 	defer s.Progress("", 0, 0)
 	if err := s.from.Check(context.Background(), func(done, total int64) { s.Progress("checking", done, total) }); err != nil {
-		return fmt.Errorf("%s: %w. Choose another state with --state", s.Place, err)
+		return fmt.Errorf("%s: %w. Choose another backup with --state", s.Place, err)
 	}
 	return nil
 }

@@ -278,7 +278,7 @@ func (p *plan) metaSteps(m *member) (steps []string) {
 	}
 	steps = append(steps, fmt.Sprintf("Make meta data with %d bitmap slots on %s.", p.spec.Slots(), cmp.Or(m.node.MetaDisk, "the end of "+m.node.Disk)))
 	if bit := p.shapeAt(m.Disk.Size).BytesPerBit; m.MetaDisk == nil && bit > unit.BlockSize {
-		steps = append(steps, fmt.Sprintf("Their bitmap gets one bit for each %d KiB, so that the state fits.", bit>>10))
+		steps = append(steps, fmt.Sprintf("Their bitmap gets one bit for each %d KiB, so that the backup fits.", bit>>10))
 	}
 	return append(steps, p.spec.DescribeChecksums(m.node.Disk, p.sumsOf(m), p.shapeAt(m.Disk.Size)))
 }

@@ -155,7 +155,7 @@ func (c *job) showDestruction(w io.Writer, nodes []*nodeset.Node, wipe bool) {
 	for _, p := range nodes {
 		fmt.Fprintf(w, "\n%s\n  Take the resource down, also for the next boot.\n", p.NodeName)
 		if p.HasBackup {
-			fmt.Fprintln(w, "  End the repeated backup. Its states stay.")
+			fmt.Fprintln(w, "  End the repeated backup. Its backups stay.")
 		}
 		for _, v := range cmp.Or(p.Own(), &protocol.Host{}).Volumes {
 			switch {
@@ -163,7 +163,7 @@ func (c *job) showDestruction(w io.Writer, nodes []*nodeset.Node, wipe bool) {
 			case wipe:
 				fmt.Fprintf(w, "  Overwrite %s with zeroes. ITS DATA WILL BE DESTROYED.\n", v)
 			case p.State != nil && p.State.Restore().Has(v.Number):
-				fmt.Fprintf(w, "  Erase the meta data of %s. Its data stay, but a restore has not ended, so they are a mix of two states.\n", v)
+				fmt.Fprintf(w, "  Erase the meta data of %s. Its data stay, but a restore has not ended, so they are a mix of old and restored blocks.\n", v)
 			case !p.HasGoodDisk(v.Number):
 				fmt.Fprintf(w, "  Erase the meta data of %s. Its data stay, but are not known to be current or complete.\n", v)
 			default:

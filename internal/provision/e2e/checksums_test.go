@@ -41,7 +41,7 @@ func TestChecksumsForAllNodes(t *testing.T) {
 	if err := client.Do(native.Read, 0, 20*mib, got); err != nil {
 		t.Fatal(err)
 	}
-	expectEqual(t, "the block that has rotted", got, old)
+	expectEqual(t, "the corrupt block", got, old)
 	awaitOutput(t, alpha, "urbdadm checksums demo", "Corrupt blocks that were repaired: 1")
 
 	beta.Run(command("checksums demo --remove")...)

@@ -22,7 +22,7 @@ func expectBlock(t *testing.T, n *native.Node, at int64, want []byte) {
 	if err := client.Do(native.Read, 0, at, got); err != nil {
 		t.Fatal(err)
 	}
-	expectEqual(t, "the block that has rotted", got, want)
+	expectEqual(t, "the corrupt block", got, want)
 }
 
 // Nobody has read the rotten blocks when the disk with the only good copy goes.

@@ -62,7 +62,7 @@ func TestApply_ChecksTheServiceFirstAndHandsOnTheBackup(t *testing.T) {
 		if strings.Contains(said, "--force") {
 			t.Fatalf("health advises force:\n%s", said)
 		}
-		if !strings.Contains(said, "The newest state of the backup") {
+		if !strings.Contains(said, "The newest backup") {
 			return fmt.Errorf("health says: %s", said)
 		}
 		return nil

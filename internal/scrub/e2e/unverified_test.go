@@ -452,12 +452,12 @@ func TestOneRottenBlockIsNoDirectWrite(t *testing.T) {
 	put(t, alpha.Disk(0), rotten(1), mib)
 	up(t, c)
 	serves(t, c, 0, mib, pattern(mib, block))
-	awaitFinding(t, alpha, health.DiskErrors, "Rotten blocks that were mended: 1.")
+	awaitFinding(t, alpha, health.DiskErrors, "Corrupt blocks that were repaired: 1.")
 
 	alpha.Run("urbdadm", "down", r0)
 	alpha.Restart()
 	alpha.Run("urbdadm", "up", r0)
-	awaitFinding(t, alpha, health.DiskErrors, "Rotten blocks that were mended: 1.")
+	awaitFinding(t, alpha, health.DiskErrors, "Corrupt blocks that were repaired: 1.")
 }
 
 // Both disks are refused, because each has corruption where a mount would write. Every block still has a good copy.

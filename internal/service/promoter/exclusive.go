@@ -52,7 +52,7 @@ func Unfit(r *control.Resource) string {
 		return cannot + "it allows two Primaries, and both would mount the volumes. Remove allow-two-primaries on all nodes, and run 'urbdadm adjust " + r.Name + "' there"
 	}
 	if len(r.Connections) > 0 && !hasRecord(r) && !wantsRecord(r) {
-		return cannot + "it does not have the promise 'urbd', so a fail-over could lose writes. That needs quorum majority, protocol C, and urbd on all nodes. " +
+		return cannot + "it does not have the promise 'urbd', so a failover could lose writes. That needs quorum majority, protocol C, and urbd on all nodes. " +
 			"'urbdadm health " + r.Name + "' says more"
 	}
 	return ""

@@ -106,7 +106,7 @@ func (s *Service) Check() error {
 	case len(s.CheckCommand) > 4096 || !utf8.ValidString(s.CheckCommand) || strings.ContainsFunc(s.CheckCommand, unicode.IsControl):
 		return errors.New("the check is not one line of text: write it into a script, and give the path of that")
 	case s.StopSeconds < 0 || s.StopSeconds > 86400:
-		return errors.New("the stop time-out is out of range: give 1 to 86400 seconds")
+		return errors.New("the stop timeout is out of range: give 1 to 86400 seconds")
 	}
 	for i, m := range s.Mounts {
 		if err := m.check(); err != nil {

@@ -22,7 +22,7 @@ var serviceVerb = verb.Verb{Name: "service", Run: run(command.service), Usage: "
 	Example: "service db --mount /srv/db --address 192.0.2.10/24 --unit postgresql@15-main",
 	Details: "With --mount, --address and --unit, each of which may be repeated, it shows its plan, asks, and sets up all nodes through ssh. " +
 		"With only the resource it shows the service, and history shows when it has moved and why. pause leaves the service as it is, whatever happens, so that you can work on its units. " +
-		"stop stops it on all nodes, resume ends a pause or a stop, and remove takes it from all nodes. The resource needs three nodes and the promise, or else has one single node.",
+		"stop stops it on all nodes, resume ends a pause or a stop, and remove takes it from all nodes. The resource needs three nodes, or two and a witness, with 'quorum majority' and protocol C, as init sets them. A resource with a single node can have a service too.",
 	Options: []verb.Option{
 		{Name: "mount", Arg: getopt.Required, Help: "Mount a volume on this folder: [VOLUME:]DIR[:OPTIONS]. Without a number it is the next volume."},
 		{Name: "key-file", Arg: getopt.Required, Help: "Open LUKS with this key before the mount, and close it afterwards: [VOLUME:]FILE. Without a number it is for all mounts."},

@@ -34,7 +34,7 @@ var pure = folders("replication/(actlog|bitmap|internal/.*|md|md/.*|sim|sim/.*|s
 // withoutRace are further packages that do not run under the race detector. The core is free of goroutines, which
 // scripts/check guards, and most others have no more than one. What the last ones test are programs of their own.
 var withoutRace = folders("replication", "cmd/urbdmeta", "cmd/urbdadm/internal/adm", "control/internal/option",
-	"internal/(backup/folder|health|notify/news|provision/reshape)", "cmd/urbd-csi/.*",
+	"internal/(backup/folder|health|notify/alerts|provision/reshape)", "cmd/urbd-csi/.*",
 	"scripts/(test/runtests|test/native/.*|dist/packages|test/shake)")
 
 // slow are packages whose tests take long. They begin first, in this order, so that none of them is left to run alone at

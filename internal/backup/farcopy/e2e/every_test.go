@@ -66,7 +66,7 @@ func TestEvery(t *testing.T) {
 	expect(t, alpha.Sh(asPrinted), "retention policy is --keep-last 12 --keep-minutely 30 --keep-hourly 24 --keep-daily 7 ", "only watches")
 	expect(t, gamma.Sh(setUp), "End the backup to far:/srv/backup every 30s", "is set up")
 	expectState(alpha, fill(alpha, "8M"), "beta")
-	expect(t, alpha.Sh(health+" || test $? = 1"), "The newest state of the backup in far:/srv/backup is") // The votes of a lab are in memory.
+	expect(t, alpha.Sh(health+" || test $? = 1"), "The newest backup in far:/srv/backup is") // The votes of a lab are in memory.
 	expect(t, beta.Sh("urbdadm health --json || :"), `"newest": `, `"sender": "beta"`)
 	expect(t, alpha.Sh("urbdadm backup demo --list"), "retention policy is --keep-last 5 ")
 	alpha.Sh("urbdadm backup demo --check; urbdadm restore demo /srv/own.img; rm /srv/own.img")

@@ -70,7 +70,7 @@ func TestRemovedNodesComeBack(t *testing.T) {
 	alpha.CutPower()
 	gamma.CutPower()
 	beta.Mend()
-	expect(t, awaitSaid(t, beta, health, "The backup has a NEWER STATE"), "urbdadm primary --force demo", "urbdadm restore "+place+" demo --state")
+	expect(t, awaitSaid(t, beta, health, "The backup has NEWER DATA"), "urbdadm primary --force demo", "urbdadm restore "+place+" demo --state")
 	ahead := statusOn(beta).Ahead
 
 	t.Log("While alpha is a node, its state is the one that counts.")

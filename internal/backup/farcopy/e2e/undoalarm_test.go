@@ -15,7 +15,7 @@ func TestRollbackWithoutAServiceIsAnAlarmOnlyIfInterrupted(t *testing.T) {
 	fill(alpha, "4K")
 	// The agent that writes stands still at its first write.
 	alpha.Sh(inBackground + "strace -f -o /dev/null -e trace=writev -e inject=writev:signal=STOP:when=1 urbdadm rollback demo kept --yes")
-	beta.Sh("until urbdadm health demo | grep -q -e 'is being written' -e 'has not ended'; do sleep 0.2; done")
+	beta.Sh("until urbdadm health demo | grep -q -e 'is being restored' -e 'has not ended'; do sleep 0.2; done")
 	for _, m := range s.cluster {
 		if text, _ := m.TrySh("urbdadm health demo"); strings.Contains(text, "CRITICAL") {
 			t.Errorf("during the rollback %s says:\n%s", m.Name, text)

@@ -147,7 +147,7 @@ func TestRollbackOverwritesNoLastCopy(t *testing.T) {
 	want := s.content()
 	s.exits(2, "urbdadm rollback r0 clean --yes || exit 2", "before-rollback-1 would not bring the present data back", "Nothing was changed")
 	s.expectVolume(want)
-	s.sh("urbdadm health r0 || :; urbdadm snapshot r0 --list | tee list; ! grep whole list", "were damaged when this node last looked: before-rollback-1")
+	s.sh("urbdadm health r0 || :; urbdadm snapshot r0 --list | tee list; ! grep whole list", "were damaged when this node last checked them: before-rollback-1")
 	s.exits(1, "urbdadm rollback r0 clean --yes", "without keeping the present data, run 'urbdadm restore restic:")
 }
 

@@ -50,7 +50,7 @@ func (w *Watcher) keepListening(ctx context.Context, listen source, log zerolog.
 		err := listen(ctx, w.wakeAll)
 		if ctx.Err() == nil && err != nil && err.Error() != last {
 			last = err.Error()
-			log.Info().Err(err).Msg("changes are not reported at the moment, so the promoter looks for them")
+			log.Info().Err(err).Msg("changes are not reported at the moment, so the promoter polls for them")
 		}
 		w.wakeAll()
 		if pause.For(ctx, retryPause) != nil {

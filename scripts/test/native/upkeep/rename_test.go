@@ -46,7 +46,7 @@ func TestUnfinishedRestoreStaysWithItsDisk(t *testing.T) {
 	adm(a, "backup r0 "+folder)
 	a.Fails("strace", "-f", "-e", "trace=writev", "-e", "inject=writev:signal=KILL:when=2", "urbdadm", "restore", folder, "r0", "--yes")
 
-	if plan := a.Run("urbdadm", "destroy", "r0", "--dry-run"); !strings.Contains(plan, "a mix of two states") {
+	if plan := a.Run("urbdadm", "destroy", "r0", "--dry-run"); !strings.Contains(plan, "a mix of old and restored blocks") {
 		t.Errorf("the plan of destroy hides the restore:\n%s", plan)
 	}
 
