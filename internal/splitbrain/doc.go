@@ -7,7 +7,7 @@
 //  1. Save the blocks that this node has changed, and a digest of the volume, by which an image is checked later.
 //  2. Connect with --discard-my-data. The nodes merge their bitmaps, and the daemon runs the
 //     handler before-resync-target. The handler is urbdadm, which refuses while a repair holds
-//     the volume (hold.go). The connection ends before the resync has written anything.
+//     the volume (lock.go). The connection ends before the resync has written anything.
 //  3. Save the other blocks of the merged bitmap, which only the peer has changed.
 //  4. Connect again, and let the resync run.
 //

@@ -1,6 +1,6 @@
 // Package witness is "urbd witness": the tie-breaker of many resources of many sites, behind one port.
 //
-//	port ──► lobby.go      callers that have proved nothing, within a limit
+//	port ──► admission.go  callers that have proved nothing, within a limit
 //	         witness.go    who the caller is, and what it wishes (package link)
 //	         site.go       what one token may use; calls.go dials its servers
 //	         resource.go   what the servers have said of a resource, and its file
